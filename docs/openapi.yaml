@@ -1,5 +1,6 @@
 # The HTTP API of a node. tests/http/test_openapi.py checks that this file lists exactly the routes that are served, and
-# the tests in tests/http validate each response against it. `make docs` generates cluster/http/openapi.json from it.
+# the tests in tests/http validate each response against it. `make docs` generates the schemas at its end, and
+# cluster/http/openapi.json.
 openapi: 3.1.0
 info:
   title: SWOOSH
@@ -1781,6 +1782,7 @@ components:
 
     Proposal:
       type: object
+      allOf: [{$ref: "#/components/schemas/Step"}]
       required: [current_state_hash, transition, inputs_hash, signer, idem_key, hlc]
       properties:
         current_state_hash: {type: string, description: "The hash of the state on which the proposal is based, with the prefix `sha256-` or `sha256:`, or as bare hex. It may also be the hash of only the part that the transition concerns (docs/reference/hashes.md). Use `genesis` for a new project, and for transitions marked `unseen` in the statechart if you have not read the state. In a signed batch, `@prev` stands for the result of the previous proposal"}
@@ -1789,10 +1791,10 @@ components:
         signer: {type: string, description: "`hmmm:pubkey:` and an Ed25519 key"}
         idem_key: {type: string, pattern: "^[A-Za-z0-9._:@/-]{1,200}$", description: "The idempotency key. A project applies each key at most once"}
         hlc: {type: string, description: "The caller's hybrid logical clock, as a time and a counter (`2025-10-19T01:23:45.678+00:00#7`) or as `physical-logical-node`"}
-        window_id: {type: string, maxLength: 137, default: ""}
+        window_id: {type: string, maxLength: 137, description: "For a transition that needs a window, `classes.CLASS.window_id` of `GET /windows`. A refusal because of the window names the right one"}
         evidence: {type: array, maxItems: 64, items: {type: string, maxLength: 512}, description: "Addresses that begin with `ucxl://` or `bubble://`"}
-        project: {type: string, default: default}
-        inputs: {type: [object, "null"]}
+        project: {type: string, description: "The id of the project, or `@cluster`. The default is `default`"}
+        inputs: {description: "The inputs, whose type `Step` gives for each transition"}
         on_behalf_of: {type: [string, "null"], description: "The caller for whom a node signs. Only a signer with the role `node` may set it"}
         signature: {type: [string, "null"], description: base64url}
       additionalProperties: false
@@ -1804,21 +1806,6 @@ components:
         proposals: {type: array, minItems: 1, maxItems: 512, items: {$ref: "#/components/schemas/Proposal"}}
         signer: {type: string}
         signature: {type: string}
-      additionalProperties: false
-
-    Fact:
-      type: object
-      required: [kind, subject, observed_at, seq, expires_at, body, provider]
-      properties:
-        kind: {enum: [license, beat, bar_report, policy, finding, tool, capacity, health, agent]}
-        subject: {type: string}
-        observed_at: {type: integer, description: Milliseconds since 1970}
-        seq: {type: integer}
-        expires_at: {type: integer}
-        body: {type: object}
-        provider: {type: string}
-        gathered_term: {type: [integer, "null"]}
-        signature: {type: [string, "null"]}
       additionalProperties: false
 
     Vote:
@@ -2231,6 +2218,7 @@ components:
             projection:
               description: "The regions of the state, by name. `Control` is a summary of other regions, and is not hashed"
               type: object
+              allOf: [{$ref: "#/components/schemas/Regions"}]
               properties:
                 Identities:
                   description: Only in the project `@cluster`
@@ -2663,19 +2651,6 @@ components:
         Latest: {type: object, additionalProperties: {type: integer}, description: "The latest 200 events by id, each with its time on the forge's clock, in milliseconds since 1970"}
         BeforeMs: {type: integer, description: Every event from before this time also counts as handled}
 
-    Identity:
-      description: A registered key, or an invitation to register one (docs/forges.md#invite-a-colleague)
-      type: object
-      required: [Name, Roles, Projects, Revoked]
-      properties:
-        Name: {type: string}
-        Roles: {type: array, items: {type: string}, description: "An invitation has the role `invitation`, and `grants:ROLE` for each role that it gives"}
-        Projects: {type: array, items: {type: string}, description: The projects in which the key may sign. An empty list means all}
-        Revoked: {type: boolean}
-        ExpiresMs: {type: integer, description: "Only for an invitation. When it expires, in milliseconds since 1970"}
-        UsedBy: {type: string, description: Only for an invitation that was used. The key that joined with it}
-        RegisteredBy: {type: string, description: "For an invited key, its invitation. For an agent of an invited key, that key"}
-
     Attempt:
       description: One finished run of one agent on one task. Later releases may add outcomes and causes
       type: object
@@ -3101,3 +3076,4498 @@ components:
           additionalProperties: false
         certificate_until: {type: [integer, "null"], description: "When this node's certificate expires, in seconds since 1970"}
       additionalProperties: false
+
+    # --- `make docs` generates all that follows from the nodes' types. Do not edit it. ---
+    RoleDescriptionInput:
+      description: "Describes a role to agents: its display name, its purpose, and the skills that it needs."
+      type: "object"
+      required: ["role"]
+      properties:
+        "role": {"type": "string", "minLength": 1, "maxLength": 128, "description": "One of the required or optional roles in the same inputs."}
+        "display_name": {"type": "string", "maxLength": 4096, "description": "A name of your choice for people to read. Empty means none."}
+        "description": {"type": "string", "maxLength": 4096, "description": "What the role is for, as free text. Empty means none."}
+        "skills": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 128}, "maxItems": 64, "description": "The skills that the role needs, in words of your choice. No guard checks that a claimant has them."}
+      additionalProperties: false
+
+    CouncilFormationWithDescriptionsInput:
+      description: "Tells the cluster to form a project's council, and describes the project and its roles to the agents."
+      type: "object"
+      properties:
+        "optional_roles": {"type": "array", "items": {"type": "string"}, "maxItems": 64, "description": "Further roles of your choice that may stay unclaimed, each 1 to 128 printable ASCII characters without spaces. Together with the required roles, there may be 64, all distinct."}
+        "until_ms": {"type": "integer", "minimum": 0, "maximum": 253402300799999, "description": "When the cluster should stop asking agents to claim roles, in milliseconds since 1970. 0 means never."}
+        "project_name": {"type": "string", "maxLength": 4096, "description": "A display name of your choice for the project, which the cluster sends to agents. Empty means none."}
+        "descriptions": {"type": "array", "items": {"$ref": "#/components/schemas/RoleDescriptionInput"}, "maxItems": 64, "description": "Your descriptions of required or optional roles, at most one for each. The cluster sends them to agents."}
+      additionalProperties: false
+
+    ProjectCreatedInputs:
+      description: "Says what the project is for, where its code lives, which roles it needs, and whether the cluster fills them."
+      type: "object"
+      required: ["brief"]
+      properties:
+        "brief": {"type": "string", "minLength": 1, "maxLength": 65536, "description": "What the project is for, as free text."}
+        "repository": {"type": "string", "maxLength": 512, "description": "The address of your git repository. Empty means none."}
+        "planned_roles": {"type": "array", "items": {"type": "string"}, "maxItems": 64, "description": "The distinct roles that the council needs, chosen freely: each 1 to 128 printable ASCII characters without spaces. `formation` requires at least one."}
+        "formation": {"anyOf": [{"$ref": "#/components/schemas/CouncilFormationWithDescriptionsInput"}, {"type": "null"}], "description": "Send this to have the cluster form the council by itself. With null, it does not."}
+      additionalProperties: false
+      examples: [{"brief": "Draw maps from GeoJSON files.", "repository": "https://git.example.com/maps/atlas.git", "planned_roles": ["architect", "developer"]}]
+
+    ProjectCreatedStep:
+      description: "Creates a project, with its brief (what it is for), its repository and the roles that it needs. It is signed by the role proposer:any or operator or node."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["PROJECT_CREATED"]}
+        "inputs": {"$ref": "#/components/schemas/ProjectCreatedInputs"}
+
+    ProjectClosedInputs:
+      description: "Gives the reason for the transition, as a sentence for later readers."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you propose the transition, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The atlas is published."}]
+
+    ProjectClosedStep:
+      description: "An operator ends a project for good. Its resources are not removed, so run `swoosh worker provision --teardown` first. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["PROJECT_CLOSED"]}
+        "inputs": {"$ref": "#/components/schemas/ProjectClosedInputs"}
+
+    BootConfiguredInputs:
+      description: "Gives the hash of the statechart that the caller expects."
+      type: "object"
+      required: ["chart_hash"]
+      properties:
+        "chart_hash": {"type": "string", "description": "The hash of the active statechart. Copy it from `Chart.ChartHash` in the state of `@cluster`."}
+      additionalProperties: false
+      examples: [{"chart_hash": "sha256-3f9a1c7eb2d04e8671c5a9f3e80b6d245a47f1c9c63e902b09d8b75aa41f2e6d"}]
+
+    BootConfiguredStep:
+      description: "Configures the project for the statechart that this cluster runs. The license check comes next. It is signed by the role node or proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BOOT_CONFIGURED", "CONFIG_OK"]}
+        "inputs": {"$ref": "#/components/schemas/BootConfiguredInputs"}
+
+    BootLicenseGrantedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    BootLicenseGrantedStep:
+      description: "The license authority has reported an active license, so the project may begin. No other step leads from BOOT to work. It is signed by the role node or proposer or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["BOOT_LICENSE_GRANTED", "LICENSE_GRANTED", "LICENSED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/BootLicenseGrantedInputs"}, {"type": "null"}]}
+
+    BootLicenseFailedInputs:
+      description: "Gives the reason for the transition, as a sentence for later readers."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you propose the transition, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The license was denied."}]
+
+    BootLicenseFailedStep:
+      description: "An operator ends a project that never ran, because its license was denied. A denial alone does not end a project. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BOOT_LICENSE_FAILED", "LICENSE_FAILED"]}
+        "inputs": {"$ref": "#/components/schemas/BootLicenseFailedInputs"}
+
+    LicenseRenewedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    LicenseRenewedStep:
+      description: "A newer active license replaces the current one. All other regions keep their phases. It is signed by the role node or proposer or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["LICENSE_RENEWED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/LicenseRenewedInputs"}, {"type": "null"}]}
+
+    LicenseGraceInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    LicenseGraceStep:
+      description: "The license authority cannot be reached, or limits our requests. Work continues for a grace period. It is signed by the role node or proposer or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["LICENSE_GRACE"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/LicenseGraceInputs"}, {"type": "null"}]}
+
+    LicenseExpiredInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    LicenseExpiredStep:
+      description: "The grace period is over, or the license was denied. Work and outbound traffic stop, and other regions keep their phases. It is signed by the role node or proposer or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["LICENSE_EXPIRED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/LicenseExpiredInputs"}, {"type": "null"}]}
+
+    IngestionSourcesResolvedInputs:
+      description: "Lists the addresses that the content comes from, in any order."
+      type: "object"
+      required: ["sources"]
+      properties:
+        "sources": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 512}, "minItems": 1, "maxItems": 256, "description": "The addresses of the content, in a form of your choice; duplicates are removed. SWOOSH's worker uses `git+REPOSITORY@COMMIT`."}
+      additionalProperties: false
+      examples: [{"sources": ["git+https://git.example.com/maps/atlas.git@4b7e0d9571c5a9f3a41f2e6d3f9a1c7ec63e902b"]}]
+
+    IngestionSourcesResolvedStep:
+      description: "Records the sources from which the project's content will be fetched. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["INGESTION_SOURCES_RESOLVED", "SOURCES_RESOLVED"]}
+        "inputs": {"$ref": "#/components/schemas/IngestionSourcesResolvedInputs"}
+
+    IngestionFetchedInputs:
+      description: "Names a version of the project's content by its hash."
+      type: "object"
+      required: ["content_hash"]
+      properties:
+        "content_hash": {"type": "string", "description": "The content's hash: `sha256-` and 64 lower-case hex digits. Compute it for `INGESTION_FETCHED` (docs/reference/hashes.md#content-hash), copy `Ingestion.Candidate` for `INGESTION_INDEXED`, and copy `Ingestion.ContentHash` for `ENVIRONMENT_HEALTHY`."}
+      additionalProperties: false
+      examples: [{"content_hash": "sha256-71c5a9f3c63e902b3f9a1c7ee80b6d2409d8b75ab2d04e865a47f1c9a41f2e6d"}]
+
+    IngestionFetchedStep:
+      description: "The content has been fetched. Its hash is recorded as the candidate for the next version. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["INGESTION_FETCHED", "BYTES_OK"]}
+        "inputs": {"$ref": "#/components/schemas/IngestionFetchedInputs"}
+
+    IngestionValidatedInputs:
+      description: "Gives the result of each check of the fetched content, as {check: outcome}."
+      type: "object"
+      required: ["outcomes"]
+      properties:
+        "outcomes": {"type": "object", "additionalProperties": {"type": "string", "minLength": 1, "maxLength": 128}, "minProperties": 1, "maxProperties": 128, "description": "Maps each check's name (1 to 128 printable ASCII characters without spaces) to its outcome, such as `ok`. You choose both, and no guard reads them."}
+      additionalProperties: false
+      examples: [{"outcomes": {"scan": "ok"}}]
+
+    IngestionValidatedStep:
+      description: "The fetched content is well formed, and does not violate the policy. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["INGESTION_VALIDATED", "SCHEMA_OK"]}
+        "inputs": {"$ref": "#/components/schemas/IngestionValidatedInputs"}
+
+    ReportedFindingState:
+      description: "Describes a finding of a secret scanner, without the value that was found."
+      type: "object"
+      required: ["rule", "severity"]
+      properties:
+        "rule": {"type": "string", "description": "Your scanner's name for the rule that matched: 1 to 128 printable ASCII characters without spaces."}
+        "severity": {"type": "string", "minLength": 1, "maxLength": 128, "description": "Your scanner's severity, such as `high`, `critical` or `quarantine`. Ignoring case, every word quarantines except `none`, `info`, `informational`, `note`, `negligible`, `low`, `minor`, `warning`, `moderate` and `medium`."}
+        "location": {"type": "string", "maxLength": 512, "description": "Where the value was found, in a form of your choice, such as a file's path. Empty means unknown."}
+        "value_hash": {"type": "string", "description": "A hash of the value, as `sha256-` and 64 lower-case hex digits; SWOOSH uses `H(\"secret\", value)` (docs/reference/hashes.md). If it is empty, `rule` and `location` identify the finding."}
+        "principal": {"type": ["string", "null"], "minLength": 1, "maxLength": 200, "description": "The principal whose request contained the value, or null for a finding in content. `POLICY_FINDINGS_ADDED` and `POLICY_FINDINGS_APPROVED` ignore it."}
+      additionalProperties: false
+
+    IngestionRejectedInputs:
+      description: "Lists the secret scanner's findings that breach the policy, and names the version of that policy."
+      type: "object"
+      required: ["rationale", "findings"]
+      properties:
+        "rationale": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the project is quarantined, as free text without the secret itself."}
+        "findings": {"type": "array", "items": {"$ref": "#/components/schemas/ReportedFindingState"}, "minItems": 1, "maxItems": 64, "description": "Your scanner's findings. At least one must have a severity that quarantines and, unless it has a `principal`, be in neither `Policy.Released` nor `Policy.Allowed`."}
+        "policy_version": {"type": "string", "maxLength": 128, "description": "The version of the policy that your scanner applied. Empty keeps `Policy.PolicyVersion`."}
+      additionalProperties: false
+      examples: [{"rationale": "The content has a private key.", "findings": [{"rule": "private-key", "severity": "critical", "location": "tests/server.pem", "value_hash": "sha256-d7503be13f9a1c7e09d8b75ac63e902b71c5a9f3a41f2e6db2d04e865a47f1c9"}]}]
+
+    IngestionRejectedStep:
+      description: "Validation found something that the policy forbids. The project is quarantined, and ingestion keeps its phase. It is signed by the role proposer:ingestion or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["INGESTION_REJECTED", "POLICY_VIOLATION"]}
+        "inputs": {"$ref": "#/components/schemas/IngestionRejectedInputs"}
+
+    IngestionIndexedInputs:
+      description: "Names a version of the project's content by its hash."
+      type: "object"
+      required: ["content_hash"]
+      properties:
+        "content_hash": {"type": "string", "description": "The content's hash: `sha256-` and 64 lower-case hex digits. Compute it for `INGESTION_FETCHED` (docs/reference/hashes.md#content-hash), copy `Ingestion.Candidate` for `INGESTION_INDEXED`, and copy `Ingestion.ContentHash` for `ENVIRONMENT_HEALTHY`."}
+      additionalProperties: false
+      examples: [{"content_hash": "sha256-71c5a9f3c63e902b3f9a1c7ee80b6d2409d8b75ab2d04e865a47f1c9a41f2e6d"}]
+
+    IngestionIndexedStep:
+      description: "The fetched content has been indexed, and becomes the pinned version, which the project works on. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["INGESTION_INDEXED", "CORPUS_BUILT"]}
+        "inputs": {"$ref": "#/components/schemas/IngestionIndexedInputs"}
+
+    IngestionFailedInputs:
+      description: "Gives the reason for the transition, as a sentence for later readers."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you propose the transition, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The repository cannot be reached."}]
+
+    IngestionFailedStep:
+      description: "Fetching, validating or indexing failed. The error is recorded, and ingestion starts again. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["INGESTION_FAILED"]}
+        "inputs": {"$ref": "#/components/schemas/IngestionFailedInputs"}
+
+    IngestionReindexRequestedInputs:
+      description: "Asks for a new version of the project's content."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why a new version is wanted, as free text."}
+        "sources": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 512}, "maxItems": 256, "description": "All addresses of the new version, in a form of your choice, such as `git+REPOSITORY@COMMIT`. Empty keeps `Ingestion.SourceSet`."}
+      additionalProperties: false
+      examples: [{"reason": "The branch main has new commits.", "sources": ["git+https://git.example.com/maps/atlas.git@ac0974e3e80b6d2409d8b75a5a47f1c9b2d04e86"]}]
+
+    IngestionReindexRequestedStep:
+      description: "Starts to build a new version of the content, while the pinned one stays readable. Not allowed while a plan is running. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["INGESTION_REINDEX_REQUESTED"]}
+        "inputs": {"$ref": "#/components/schemas/IngestionReindexRequestedInputs"}
+
+    IngestionIndexRolledBackInputs:
+      description: "Gives the reason for the transition, as a sentence for later readers."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you propose the transition, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The new version lacks the map data."}]
+
+    IngestionIndexRolledBackStep:
+      description: "Returns to the previous version of the content. If a new version is being built, cancels that and keeps the pinned one. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["INGESTION_INDEX_ROLLED_BACK", "ROLLBACK_INDEX"]}
+        "inputs": {"$ref": "#/components/schemas/IngestionIndexRolledBackInputs"}
+
+    CouncilProfilesLoadedInputs:
+      description: "Lists the roles to fill and the principals who may vote. It also says how many votes it takes, and whether the cluster asks agents to claim the roles."
+      type: "object"
+      required: ["roles", "electorate", "threshold"]
+      properties:
+        "roles": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 64, "description": "The distinct roles that must be filled, chosen freely or copied from `Meta.PlannedRoles`. Each has 1 to 128 printable ASCII characters without spaces."}
+        "electorate": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 200}, "minItems": 1, "maxItems": 64, "description": "The distinct principals who may vote: keys of `Identities.Entries` in `@cluster` with the role `elector` in this project. Name at least 3, unless the cluster has only one node."}
+        "threshold": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of votes that you require: more than half of `electorate`, and at most all of it."}
+        "formation": {"anyOf": [{"$ref": "#/components/schemas/CouncilFormationWithDescriptionsInput"}, {"type": "null"}], "description": "Send this to have the cluster ask agents to claim the roles, and its nodes vote. With null, it does neither."}
+      additionalProperties: false
+      examples: [{"roles": ["architect", "developer"], "electorate": ["hmmm:pubkey:ed25519:d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a", "hmmm:pubkey:ed25519:3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c", "hmmm:pubkey:ed25519:fc51cd8e6218a1a38da47ed00230f0580816ed13ba3303ac5deb911548908025"], "threshold": 2}]
+
+    CouncilProfilesLoadedStep:
+      description: "Begins an election by fixing the roles to fill, the electors, and the number of votes needed. It is signed by the role proposer or operator or node."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["COUNCIL_PROFILES_LOADED", "PROFILES_LOADED"]}
+        "inputs": {"$ref": "#/components/schemas/CouncilProfilesLoadedInputs"}
+
+    CouncilRoleClaimedInputs:
+      description: "Names a role, and the agent that claims it."
+      type: "object"
+      required: ["role", "agent"]
+      properties:
+        "role": {"type": "string", "description": "The role to claim, from `Council.PlannedRoles` or `Council.Formation.OptionalRoles`."}
+        "agent": {"type": "string", "description": "The name that the agent chooses for itself: 1 to 128 printable ASCII characters without spaces."}
+      additionalProperties: false
+      examples: [{"role": "developer", "agent": "ada"}]
+
+    CouncilRoleClaimedStep:
+      description: "An agent claims one open role in the council. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["COUNCIL_ROLE_CLAIMED"]}
+        "inputs": {"$ref": "#/components/schemas/CouncilRoleClaimedInputs"}
+
+    CouncilRoleReleasedInputs:
+      description: "Names one role of the council."
+      type: "object"
+      required: ["role"]
+      properties:
+        "role": {"type": "string", "description": "The claimed role: a key of `Council.Claims`."}
+      additionalProperties: false
+      examples: [{"role": "developer"}]
+
+    CouncilRoleReleasedStep:
+      description: "The agent that claimed a role, or an operator, makes the role open again. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["COUNCIL_ROLE_RELEASED"]}
+        "inputs": {"$ref": "#/components/schemas/CouncilRoleReleasedInputs"}
+
+    ElectorVoteState:
+      description: "Holds one elector's signed vote."
+      type: "object"
+      required: ["voter", "vote", "signature"]
+      properties:
+        "voter": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The elector's principal, from `Council.Electorate`."}
+        "vote": {"type": "string", "maxLength": 134, "description": "`approve` for `COUNCIL_QUORUM_CERT`, `eject:ROLE` for `COUNCIL_MEMBER_EJECTED`, or `reelect` for `COUNCIL_REELECTION_CALLED`. Any other vote does not count."}
+        "signature": {"type": "string", "maxLength": 128, "description": "The elector's Ed25519 signature in base64url without padding, computed as in docs/reference/signatures.md#the-format-of-a-vote."}
+      additionalProperties: false
+
+    CouncilQuorumCertInputs:
+      description: "Holds the electors' votes that certify exactly the current set of role claims as the council."
+      type: "object"
+      required: ["election", "member_set_hash", "threshold", "votes"]
+      properties:
+        "election": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of the election. Copy it from `Council.Election`."}
+        "member_set_hash": {"type": "string", "description": "The hash of the claims: `sha256-` and 64 lower-case hex digits. Compute it from `Council.Claims`, as in docs/reference/signatures.md#the-format-of-a-vote."}
+        "threshold": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of votes needed. Copy it from `Council.Threshold`."}
+        "votes": {"type": "array", "items": {"$ref": "#/components/schemas/ElectorVoteState"}, "maxItems": 64, "description": "The `approve` votes that you have collected from distinct electors. At least `threshold` must be valid."}
+      additionalProperties: false
+      examples: [{"election": 1, "member_set_hash": "sha256-e80b6d243f9a1c7ea41f2e6d5a47f1c9b2d04e8609d8b75ac63e902b71c5a9f3", "threshold": 2, "votes": [{"voter": "hmmm:pubkey:ed25519:d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a", "vote": "approve", "signature": "Qm7xT2vLp9RkZc4HwN8dn4WqB_7yCe2MhP9tLz6AYb3JfE6sKa1uVg5XoD0ir8GjS-1lFx5OmI3cUw0Ek2ZaBg"}, {"voter": "hmmm:pubkey:ed25519:3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c", "vote": "approve", "signature": "Yb3JfE6sKa1uVg5XoD0it5HcR-9wAk3NeQ7zMy1BQm7xT2vLp9RkZc4HwN8dp6DvG_2jLo8TsF4nWx0Cq7XuDQ"}]}]
+
+    CouncilQuorumCertStep:
+      description: "A quorum of the electors has voted for exactly these members, who now form the council. It is signed by the role proposer or operator or node."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["COUNCIL_QUORUM_CERT", "QUORUM_CERT", "COUNCIL_ELECT_COMPLETE"]}
+        "inputs": {"$ref": "#/components/schemas/CouncilQuorumCertInputs"}
+
+    CouncilToolingSyncedInputs:
+      description: "Gives the pin of every tool that the council uses, if any (docs/deploy.md#tool-servers-mcp), and the content for which the council is then ready."
+      type: "object"
+      required: ["content_hash"]
+      properties:
+        "content_hash": {"type": "string", "description": "The hash of the content for which the council is ready. Copy it from `Ingestion.ContentHash`."}
+        "pins": {"type": "object", "additionalProperties": {"type": "string", "minLength": 1, "maxLength": 128}, "maxProperties": 64, "description": "Maps each tool's name (the subject of its `tool` fact) to the versions that you accept; empty means no tools. A pin is an exact version or a range such as `>=1.4,<2`, or `#` and the fact's `tools_hash`, or both in that order."}
+      additionalProperties: false
+      examples: [{"content_hash": "sha256-71c5a9f3c63e902b3f9a1c7ee80b6d2409d8b75ab2d04e865a47f1c9a41f2e6d", "pins": {"search": ">=1.4,<2"}}]
+
+    CouncilToolingSyncedStep:
+      description: "Every tool that the council uses is reachable and has its pinned version. The council is ready for the named content. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["COUNCIL_TOOLING_SYNCED", "MCP_GREEN"]}
+        "inputs": {"$ref": "#/components/schemas/CouncilToolingSyncedInputs"}
+
+    CouncilMemberEjectedInputs:
+      description: "Names the role whose member is removed from the council. The removal needs the electors' votes on the current member set, unless an operator signs."
+      type: "object"
+      required: ["role", "reason"]
+      properties:
+        "role": {"type": "string", "description": "The `Role` of the member to remove, from `Council.Members`."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the member is removed, as free text."}
+        "election": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of the election, copied from `Council.Election`. An operator may leave it out."}
+        "member_set_hash": {"type": "string", "description": "The hash of the current members, copied from `Council.MemberSetHash`. An operator may leave it out."}
+        "votes": {"type": "array", "items": {"$ref": "#/components/schemas/ElectorVoteState"}, "maxItems": 64, "description": "The `eject:ROLE` votes of at least `Council.Threshold` distinct electors. An operator needs none."}
+      additionalProperties: false
+      examples: [{"role": "developer", "reason": "The agent no longer responds."}]
+
+    CouncilMemberEjectedStep:
+      description: "Removes one member from the council. A new election fills that role. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["COUNCIL_MEMBER_EJECTED", "EJECT"]}
+        "inputs": {"$ref": "#/components/schemas/CouncilMemberEjectedInputs"}
+
+    CouncilReelectionCalledInputs:
+      description: "Says why all members of the council are removed. The removal needs the electors' votes on the current member set, which may be empty, unless an operator signs."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why a new election is needed, as free text."}
+        "election": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of the current election, copied from `Council.Election`. An operator may leave it out."}
+        "member_set_hash": {"type": "string", "description": "A copy of `Council.MemberSetHash`, which is empty if there are no members. An operator may leave it out."}
+        "votes": {"type": "array", "items": {"$ref": "#/components/schemas/ElectorVoteState"}, "maxItems": 64, "description": "The `reelect` votes of at least `Council.Threshold` distinct electors. An operator needs none."}
+        "end_formation": {"type": "boolean", "description": "Whether you want the cluster to stop offering the roles to agents and voting by itself."}
+      additionalProperties: false
+      examples: [{"reason": "The agents have moved to new machines."}]
+
+    CouncilReelectionCalledStep:
+      description: "Removes all members from the council, and begins a new election. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["COUNCIL_REELECTION_CALLED", "RE_ELECT"]}
+        "inputs": {"$ref": "#/components/schemas/CouncilReelectionCalledInputs"}
+
+    CouncilBoardSetInputs:
+      description: "Says whether and how the council works on the board. A field that is left out is reset to its default."
+      type: "object"
+      properties:
+        "on_board": {"type": "boolean", "description": "Whether the council works on the board, which only an operator may change. If false, its plans have their own tasks, and the other fields are not stored. The default is `true`."}
+        "brief_owner": {"type": "string", "maxLength": 128, "description": "The role that plans the goals, from `Council.PlannedRoles`, or from `Meta.PlannedRoles` while that is empty. Empty means the council's first role."}
+        "work_ms": {"type": "integer", "minimum": 1000, "maximum": 31622400000, "description": "After how many milliseconds you let WORK end although tasks are left. The default is `1800000`."}
+        "review_ms": {"type": "integer", "minimum": 1000, "maximum": 31622400000, "description": "After how many milliseconds you let REVIEW, and likewise REVERB, end although tasks are left. The default is `1800000`."}
+      additionalProperties: false
+      examples: [{"on_board": true, "brief_owner": "architect", "work_ms": 1800000, "review_ms": 900000}]
+
+    CouncilBoardSetStep:
+      description: "An operator lets the council work on the board, or undoes that. It also sets the brief's owner and the deadlines. It is signed by the role operator or proposer."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["COUNCIL_BOARD_SET"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/CouncilBoardSetInputs"}, {"type": "null"}]}
+
+    CouncilSeatClaimedInputs:
+      description: "Names a role, and the agent that claims it."
+      type: "object"
+      required: ["role", "agent"]
+      properties:
+        "role": {"type": "string", "description": "The role to claim, from `Council.PlannedRoles` or `Council.Formation.OptionalRoles`."}
+        "agent": {"type": "string", "description": "The name that the agent chooses for itself: 1 to 128 printable ASCII characters without spaces."}
+      additionalProperties: false
+      examples: [{"role": "developer", "agent": "bo"}]
+
+    CouncilSeatClaimedStep:
+      description: "An agent claims the seat of an absent member, or an open one, in a council on the board. An election confirms that. It is signed by the role agent."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["COUNCIL_SEAT_CLAIMED"]}
+        "inputs": {"$ref": "#/components/schemas/CouncilSeatClaimedInputs"}
+
+    WantedAssetState:
+      description: "Describes one asset to allocate for a project's environment."
+      type: "object"
+      required: ["name", "kind", "units"]
+      properties:
+        "name": {"type": "string", "description": "A name of your choice: 1 to 128 printable ASCII characters without spaces."}
+        "kind": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The type of asset that you want, such as `vm`. The provisioner decides what it means."}
+        "units": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The size that you want, in the units of the `capacity` fact. The provisioner decides what they mean."}
+      additionalProperties: false
+
+    EnvironmentCapacityAllocatedInputs:
+      description: "Lists all assets of the environment."
+      type: "object"
+      required: ["assets"]
+      properties:
+        "assets": {"type": "array", "items": {"$ref": "#/components/schemas/WantedAssetState"}, "minItems": 1, "maxItems": 1000, "description": "The assets that you want, with distinct names. The sum of their units must be within the free capacity and the setting `project_quota_units`."}
+      additionalProperties: false
+      examples: [{"assets": [{"name": "vm-1", "kind": "vm", "units": 2}]}]
+
+    EnvironmentCapacityAllocatedStep:
+      description: "Reserves the capacity that the project needs, if that much is free and within its quota. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ENVIRONMENT_CAPACITY_ALLOCATED", "CAPACITY_OK"]}
+        "inputs": {"$ref": "#/components/schemas/EnvironmentCapacityAllocatedInputs"}
+
+    EnvironmentEffectRequestedInputs:
+      description: "Names an asset, and the effect that is about to be requested for it."
+      type: "object"
+      required: ["asset", "effect"]
+      properties:
+        "asset": {"type": "string", "description": "The name of the asset: a key of `Environment.Assets`."}
+        "effect": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A new, unique name of your choice for this request, also when you revert an earlier one. A provisioner carries out each named effect only once."}
+      additionalProperties: false
+      examples: [{"asset": "vm-1", "effect": "atlas-create-vm-1"}]
+
+    EnvironmentEffectRequestedStep:
+      description: "Records the request to create an asset (a resource in an outside system), before that system is asked for it. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ENVIRONMENT_EFFECT_REQUESTED"]}
+        "inputs": {"$ref": "#/components/schemas/EnvironmentEffectRequestedInputs"}
+
+    EnvironmentEffectConfirmedInputs:
+      description: "Gives the receipt with which the provisioner has responded to a request."
+      type: "object"
+      required: ["asset", "effect", "receipt"]
+      properties:
+        "asset": {"type": "string", "description": "The name of the asset: a key of `Environment.Assets`."}
+        "effect": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The name of the request. Copy it from `Environment.Assets[asset].Effect`."}
+        "receipt": {"type": "string", "description": "The `receipt` of the provisioner's response (docs/reference/effect-hooks.md): `sha256-` and 64 lower-case hex digits. Nodes check only its form."}
+      additionalProperties: false
+      examples: [{"asset": "vm-1", "effect": "atlas-create-vm-1", "receipt": "sha256-a41f2e6d71c5a9f33f9a1c7e09d8b75a5a47f1c9e80b6d24b2d04e86c63e902b"}]
+
+    EnvironmentEffectConfirmedStep:
+      description: "Records the outside system's confirmation that it has created the requested asset. It is signed by the role proposer or operator or node."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ENVIRONMENT_EFFECT_CONFIRMED"]}
+        "inputs": {"$ref": "#/components/schemas/EnvironmentEffectConfirmedInputs"}
+
+    EnvironmentEffectRevertRequestedInputs:
+      description: "Names an asset, and the effect that is about to be requested for it."
+      type: "object"
+      required: ["asset", "effect"]
+      properties:
+        "asset": {"type": "string", "description": "The name of the asset: a key of `Environment.Assets`."}
+        "effect": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A new, unique name of your choice for this request, also when you revert an earlier one. A provisioner carries out each named effect only once."}
+      additionalProperties: false
+      examples: [{"asset": "vm-1", "effect": "atlas-remove-vm-1"}]
+
+    EnvironmentEffectRevertRequestedStep:
+      description: "Records the request to remove an asset. This is also allowed if its creation was never confirmed. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ENVIRONMENT_EFFECT_REVERT_REQUESTED"]}
+        "inputs": {"$ref": "#/components/schemas/EnvironmentEffectRevertRequestedInputs"}
+
+    EnvironmentEffectRevertedInputs:
+      description: "Gives the receipt with which the provisioner has responded to a request."
+      type: "object"
+      required: ["asset", "effect", "receipt"]
+      properties:
+        "asset": {"type": "string", "description": "The name of the asset: a key of `Environment.Assets`."}
+        "effect": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The name of the request. Copy it from `Environment.Assets[asset].Effect`."}
+        "receipt": {"type": "string", "description": "The `receipt` of the provisioner's response (docs/reference/effect-hooks.md): `sha256-` and 64 lower-case hex digits. Nodes check only its form."}
+      additionalProperties: false
+      examples: [{"asset": "vm-1", "effect": "atlas-remove-vm-1", "receipt": "sha256-6e21d8b009d8b75a71c5a9f3a41f2e6db2d04e865a47f1c93f9a1c7ee80b6d24"}]
+
+    EnvironmentEffectRevertedStep:
+      description: "Records the outside system's confirmation that it has removed the asset. It is signed by the role proposer or operator or node."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ENVIRONMENT_EFFECT_REVERTED"]}
+        "inputs": {"$ref": "#/components/schemas/EnvironmentEffectRevertedInputs"}
+
+    EnvironmentProvisionedInputs:
+      description: "Gives the hash of the environment that was built."
+      type: "object"
+      required: ["environment_hash"]
+      properties:
+        "environment_hash": {"type": "string", "description": "A hash of your choice that identifies the environment: `sha256-` and 64 lower-case hex digits. SWOOSH's worker uses `H(\"environment\", {name: [Kind, Units, Receipt]})` of `Environment.Assets` (docs/reference/hashes.md)."}
+      additionalProperties: false
+      examples: [{"environment_hash": "sha256-5a47f1c9b2d04e8609d8b75ae80b6d243f9a1c7ec63e902b71c5a9f3a41f2e6d"}]
+
+    EnvironmentProvisionedStep:
+      description: "All allocated assets have been created. The health check comes next. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ENVIRONMENT_PROVISIONED", "INSTALLED"]}
+        "inputs": {"$ref": "#/components/schemas/EnvironmentProvisionedInputs"}
+
+    EnvironmentHealthyInputs:
+      description: "Names a version of the project's content by its hash."
+      type: "object"
+      required: ["content_hash"]
+      properties:
+        "content_hash": {"type": "string", "description": "The content's hash: `sha256-` and 64 lower-case hex digits. Compute it for `INGESTION_FETCHED` (docs/reference/hashes.md#content-hash), copy `Ingestion.Candidate` for `INGESTION_INDEXED`, and copy `Ingestion.ContentHash` for `ENVIRONMENT_HEALTHY`."}
+      additionalProperties: false
+      examples: [{"content_hash": "sha256-71c5a9f3c63e902b3f9a1c7ee80b6d2409d8b75ab2d04e865a47f1c9a41f2e6d"}]
+
+    EnvironmentHealthyStep:
+      description: "The environment is healthy, and ready for the named content. If an operator took it out of service, an operator must sign. It is signed by the role node or proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ENVIRONMENT_HEALTHY", "GREEN"]}
+        "inputs": {"$ref": "#/components/schemas/EnvironmentHealthyInputs"}
+
+    EnvironmentTrialRecordedInputs:
+      description: "Reports a trial run of the board's setup command."
+      type: "object"
+      required: ["passed"]
+      properties:
+        "passed": {"type": "boolean", "description": "Whether your trial run has passed."}
+        "setup": {"type": "string", "maxLength": 4096, "description": "The command that you ran. It must equal `Tasks.Rules.Setup`, or be empty if that is missing."}
+        "output": {"type": "string", "maxLength": 4096, "description": "The command's output, as text. It may be shortened or empty."}
+      additionalProperties: false
+      examples: [{"passed": true, "setup": "uv sync", "output": "Installed 12 packages"}]
+
+    EnvironmentTrialRecordedStep:
+      description: "Records whether the board's setup command works. A council on the board locks no plan until it has passed. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ENVIRONMENT_TRIAL_RECORDED"]}
+        "inputs": {"$ref": "#/components/schemas/EnvironmentTrialRecordedInputs"}
+
+    EnvironmentDegradedInputs:
+      description: "Gives the reason for the transition, as a sentence for later readers."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you propose the transition, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The disk of vm-1 is full."}]
+
+    EnvironmentDegradedStep:
+      description: "The environment is unhealthy, or an operator takes it out of service. In the second case, only an operator can put it back. It is signed by the role node or proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ENVIRONMENT_DEGRADED", "AMBER"]}
+        "inputs": {"$ref": "#/components/schemas/EnvironmentDegradedInputs"}
+
+    EnvironmentDeprovisionedInputs:
+      description: "Gives the reason for the transition, as a sentence for later readers."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you propose the transition, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The project needs a larger machine."}]
+
+    EnvironmentDeprovisionedStep:
+      description: "All assets have been removed, so allocation can start again. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ENVIRONMENT_DEPROVISIONED", "DEPROVISION"]}
+        "inputs": {"$ref": "#/components/schemas/EnvironmentDeprovisionedInputs"}
+
+    ExecutionBegunInputs:
+      description: "Gives the hashes of the content, the council's members and the environment that a plan is based on."
+      type: "object"
+      required: ["content_hash", "member_set_hash", "environment_hash"]
+      properties:
+        "content_hash": {"type": "string", "description": "The hash of the project's current content. Copy it from `Ingestion.ContentHash`, which `Council.Basis` and `Environment.Basis` must equal."}
+        "member_set_hash": {"type": "string", "description": "The hash of the council's members. Copy it from `Council.MemberSetHash`."}
+        "environment_hash": {"type": "string", "description": "The hash of the environment. Copy it from `Environment.EnvironmentHash`."}
+      additionalProperties: false
+      examples: [{"content_hash": "sha256-71c5a9f3c63e902b3f9a1c7ee80b6d2409d8b75ab2d04e865a47f1c9a41f2e6d", "member_set_hash": "sha256-e80b6d243f9a1c7ea41f2e6d5a47f1c9b2d04e8609d8b75ac63e902b71c5a9f3", "environment_hash": "sha256-5a47f1c9b2d04e8609d8b75ae80b6d243f9a1c7ec63e902b71c5a9f3a41f2e6d"}]
+
+    ExecutionBegunStep:
+      description: "Ingestion, council and environment are all READY for the same version of the content, so planning begins. It is signed by the role proposer or operator. It needs an open `plan` window."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_BEGUN", "ALL_READY"]}
+        "inputs": {"$ref": "#/components/schemas/ExecutionBegunInputs"}
+
+    ExecutionPlanLockedInputs:
+      description: "Gives a plan with its tasks, and the hashes that it is based on. The plan and each claim can have a time limit in beats and one in milliseconds. The limit that ends first counts."
+      type: "object"
+      required: ["content_hash", "member_set_hash", "environment_hash", "plan_hash", "tasks"]
+      properties:
+        "content_hash": {"type": "string", "description": "The hash of the project's current content. Copy it from `Ingestion.ContentHash`, which `Council.Basis` and `Environment.Basis` must equal."}
+        "member_set_hash": {"type": "string", "description": "The hash of the council's members. Copy it from `Council.MemberSetHash`."}
+        "environment_hash": {"type": "string", "description": "The hash of the environment. Copy it from `Environment.EnvironmentHash`."}
+        "plan_hash": {"type": "string", "description": "A hash of your choice that identifies the plan: `sha256-` and 64 lower-case hex digits. SWOOSH's worker uses `H(\"plan\", tasks)` (docs/reference/hashes.md)."}
+        "tasks": {"type": "object", "additionalProperties": {"type": "string", "minLength": 1, "maxLength": 4096}, "minProperties": 1, "maxProperties": 10000, "description": "Maps each task's id to its title, both of your choice. An id has 1 to 128 printable ASCII characters without spaces."}
+        "plan_beats": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "After how many beats, counted from the newest one received, you let the review begin with unfinished tasks. 0 means no limit."}
+        "plan_ms": {"type": "integer", "minimum": 0, "maximum": 31622400000, "description": "After how many milliseconds, counted from this log entry's time stamp, you let the review begin with unfinished tasks. 0 means no limit."}
+        "claim_beats": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "How many beats you let each claim last, from the newest beat when it is made. 0 means no limit."}
+        "claim_ms": {"type": "integer", "minimum": 0, "maximum": 31622400000, "description": "How many milliseconds you let each claim last, from its log entry's time stamp. 0 means no limit."}
+      additionalProperties: false
+      examples: [{"content_hash": "sha256-71c5a9f3c63e902b3f9a1c7ee80b6d2409d8b75ab2d04e865a47f1c9a41f2e6d", "member_set_hash": "sha256-e80b6d243f9a1c7ea41f2e6d5a47f1c9b2d04e8609d8b75ac63e902b71c5a9f3", "environment_hash": "sha256-5a47f1c9b2d04e8609d8b75ae80b6d243f9a1c7ec63e902b71c5a9f3a41f2e6d", "plan_hash": "sha256-c63e902be80b6d24b2d04e86a41f2e6d09d8b75a5a47f1c971c5a9f33f9a1c7e", "tasks": {"parser": "Write the GeoJSON parser"}, "plan_ms": 3600000, "claim_ms": 600000}]
+
+    ExecutionPlanLockedStep:
+      description: "Fixes the plan and starts the work. The plan is valid only for the current content, council members and environment. It is signed by the role proposer or operator. It needs an open `plan` window."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_PLAN_LOCKED", "PLAN_LOCKED"]}
+        "inputs": {"$ref": "#/components/schemas/ExecutionPlanLockedInputs"}
+
+    ExecutionPlanChangedInputs:
+      description: "Gives the reason for the transition, as a sentence for later readers."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you propose the transition, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The council has a new member."}]
+
+    ExecutionPlanChangedStep:
+      description: "An operator discards the plan and returns to planning, for example because the council or the environment has changed. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_PLAN_CHANGED"]}
+        "inputs": {"$ref": "#/components/schemas/ExecutionPlanChangedInputs"}
+
+    ExecutionTaskClaimedInputs:
+      description: "Names one task of the council's plan."
+      type: "object"
+      required: ["task"]
+      properties:
+        "task": {"type": "string", "description": "The id of a task of the council's plan: a key of `Execution.Tasks`."}
+      additionalProperties: false
+      examples: [{"task": "parser"}]
+
+    ExecutionTaskClaimedStep:
+      description: "A council member claims one open task of the plan, for the time that the plan allows. It is signed by the role agent or operator. It needs an open `work` window."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_TASK_CLAIMED"]}
+        "inputs": {"$ref": "#/components/schemas/ExecutionTaskClaimedInputs"}
+
+    ExecutionTaskCompletedInputs:
+      description: "Names the task that is done, and gives the address of the evidence and the text of the result."
+      type: "object"
+      required: ["task", "evidence"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task that you claimed: a key of `Execution.Tasks`."}
+        "evidence": {"type": "string", "minLength": 1, "maxLength": 512, "description": "An address of your choice at which reviewers find the result, such as a `ucxl://` address."}
+        "result": {"type": "string", "maxLength": 4096, "description": "The result, as free text. Empty means none."}
+      additionalProperties: false
+      examples: [{"task": "parser", "evidence": "ucxl://ada:developer@atlas:parser/*^/result.md", "result": "The parser reads points and polygons."}]
+
+    ExecutionTaskCompletedStep:
+      description: "The task's owner reports that it is done, and says where the evidence is. This is accepted in any window. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_TASK_COMPLETED", "EXECUTION_TASK_COMPLETE"]}
+        "inputs": {"$ref": "#/components/schemas/ExecutionTaskCompletedInputs"}
+
+    ExecutionTaskCompletedLateInputs:
+      description: "Names the task that is done, and gives the address of the evidence and the text of the result."
+      type: "object"
+      required: ["task", "evidence"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task that you claimed: a key of `Execution.Tasks`."}
+        "evidence": {"type": "string", "minLength": 1, "maxLength": 512, "description": "An address of your choice at which reviewers find the result, such as a `ucxl://` address."}
+        "result": {"type": "string", "maxLength": 4096, "description": "The result, as free text. Empty means none."}
+      additionalProperties: false
+      examples: [{"task": "parser", "evidence": "ucxl://ada:developer@atlas:parser/*^/result.md", "result": "The parser reads points and polygons."}]
+
+    ExecutionTaskCompletedLateStep:
+      description: "A member whose claim was released reports that the task is done. That counts if nobody has claimed it since. It is signed by the role agent."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_TASK_COMPLETED_LATE"]}
+        "inputs": {"$ref": "#/components/schemas/ExecutionTaskCompletedLateInputs"}
+
+    ExecutionTaskReleasedInputs:
+      description: "Names one task of the council's plan."
+      type: "object"
+      required: ["task"]
+      properties:
+        "task": {"type": "string", "description": "The id of a task of the council's plan: a key of `Execution.Tasks`."}
+      additionalProperties: false
+      examples: [{"task": "parser"}]
+
+    ExecutionTaskReleasedStep:
+      description: "Makes a claimed task open again, because its owner gives it back, the claim has expired, or an operator says so. It is signed by the role agent or node or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_TASK_RELEASED"]}
+        "inputs": {"$ref": "#/components/schemas/ExecutionTaskReleasedInputs"}
+
+    ExecutionReviewOpenedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    ExecutionReviewOpenedStep:
+      description: "Begins the review, once all tasks are done or the plan's deadline has passed. It is signed by the role proposer or operator. It needs an open `review` window."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_REVIEW_OPENED", "BEAT_REVIEW_GATE"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/ExecutionReviewOpenedInputs"}, {"type": "null"}]}
+
+    ExecutionApprovalRecordedInputs:
+      description: "Gives one verdict on tasks of the council's plan."
+      type: "object"
+      required: ["verdict", "tasks"]
+      properties:
+        "verdict": {"type": "string", "description": "Your verdict on all the named tasks: `approve` or `reject`."}
+        "tasks": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 10000, "description": "Distinct keys of `Execution.Tasks`, none of them your own task. Only `DONE` tasks can be approved."}
+        "reason": {"type": "string", "maxLength": 4096, "description": "The reason for your verdict, as free text. A rejection requires one."}
+      additionalProperties: false
+      examples: [{"verdict": "approve", "tasks": ["parser"]}]
+
+    ExecutionApprovalRecordedStep:
+      description: "A member or an operator approves or rejects the named tasks, which replaces their earlier verdict. An operator decides alone. It is signed by the role agent or operator. It needs an open `review` window."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_APPROVAL_RECORDED"]}
+        "inputs": {"$ref": "#/components/schemas/ExecutionApprovalRecordedInputs"}
+
+    ExecutionReviewRejectedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    ExecutionReviewRejectedStep:
+      description: "An operator or enough members have rejected some tasks. Those tasks are open again, and the reasons are kept. It is signed by the role proposer or agent or operator. It needs an open `review` window."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_REVIEW_REJECTED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/ExecutionReviewRejectedInputs"}, {"type": "null"}]}
+
+    ExecutionApprovedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    ExecutionApprovedStep:
+      description: "Every task has the approvals that it needs, so the work is accepted and its results can be submitted. It is signed by the role proposer or operator. It needs an open `reverb` window."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_APPROVED", "APPROVALS_THRESHOLD"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/ExecutionApprovedInputs"}, {"type": "null"}]}
+
+    ExecutionSubmittedInputs:
+      description: "Lists the hashes of the artifacts that were made under the plan."
+      type: "object"
+      required: ["plan_hash", "artifacts"]
+      properties:
+        "plan_hash": {"type": "string", "description": "The hash of the locked plan. Copy it from `Execution.Plan.PlanHash`."}
+        "artifacts": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 64, "description": "Distinct hashes that you compute of the artifacts, in any way: `sha256-` and 64 lower-case hex digits. At least one must be new for this plan and window."}
+      additionalProperties: false
+      examples: [{"plan_hash": "sha256-c63e902be80b6d24b2d04e86a41f2e6d09d8b75a5a47f1c971c5a9f33f9a1c7e", "artifacts": ["sha256-09d8b75ac63e902b5a47f1c9e80b6d2471c5a9f3b2d04e863f9a1c7ea41f2e6d"]}]
+
+    ExecutionSubmittedStep:
+      description: "Submits the plan's results for curation. Each artifact is identified by its hash. It is signed by the role agent or proposer or operator. It needs an open `reverb` window."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_SUBMITTED"]}
+        "inputs": {"$ref": "#/components/schemas/ExecutionSubmittedInputs"}
+
+    ExecutionSubmissionReceivedInputs:
+      description: "Lists the hashes of a member's artifacts, and gives the address and the text that reviewers see."
+      type: "object"
+      required: ["artifacts", "evidence"]
+      properties:
+        "artifacts": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 64, "description": "Distinct hashes that you compute of the artifacts, in any way: `sha256-` and 64 lower-case hex digits."}
+        "evidence": {"type": "string", "minLength": 1, "maxLength": 512, "description": "An address of your choice at which reviewers find the result, such as a `ucxl://` address."}
+        "result": {"type": "string", "maxLength": 4096, "description": "The result, as free text for reviewers. Empty means none."}
+      additionalProperties: false
+      examples: [{"artifacts": ["sha256-09d8b75ac63e902b5a47f1c9e80b6d2471c5a9f3b2d04e863f9a1c7ea41f2e6d"], "evidence": "ucxl://ada:developer@atlas:parser/*^/result.md", "result": "The parser reads points and polygons."}]
+
+    ExecutionSubmissionReceivedStep:
+      description: "Keeps a member's result, in any phase and window. It is reviewed as a finished task of the running or the next plan. It is signed by the role agent."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_SUBMISSION_RECEIVED"]}
+        "inputs": {"$ref": "#/components/schemas/ExecutionSubmissionReceivedInputs"}
+
+    ExecutionSubmissionForwardedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    ExecutionSubmissionForwardedStep:
+      description: "The leader submits a member's result for curation, in that member's name, once it has passed the review. It is signed by the role node or proposer or operator. It needs an open `reverb` window."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_SUBMISSION_FORWARDED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/ExecutionSubmissionForwardedInputs"}, {"type": "null"}]}
+
+    ExecutionNextWindowInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    ExecutionNextWindowStep:
+      description: "Ends the cycle, and keeps its tasks as results. The next one begins with planning, in a new time window. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_NEXT_WINDOW", "NEXT_WINDOW"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/ExecutionNextWindowInputs"}, {"type": "null"}]}
+
+    CyclePlanLockedInputs:
+      description: "Gives the number of the cycle, the hashes that its plan is based on, and the ids of its tasks on the board."
+      type: "object"
+      required: ["content_hash", "member_set_hash", "environment_hash", "cycle", "tasks"]
+      properties:
+        "content_hash": {"type": "string", "description": "The hash of the project's current content. Copy it from `Ingestion.ContentHash`, which `Council.Basis` and `Environment.Basis` must equal."}
+        "member_set_hash": {"type": "string", "description": "The hash of the council's members. Copy it from `Council.MemberSetHash`."}
+        "environment_hash": {"type": "string", "description": "The hash of the environment. Copy it from `Environment.EnvironmentHash`."}
+        "cycle": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of the cycle: 1 plus the larger of `Results.Cycles` (0 if missing) and the length of `Execution.History`."}
+        "tasks": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 128}, "maxItems": 256, "description": "Distinct ids from `Tasks.Entries`: all `CLAIMED` and `DONE` tasks that fit, and any `OPEN` ones that a member can begin, but no goal that is being planned. It may be empty only if earlier work is left to submit."}
+      additionalProperties: false
+      examples: [{"content_hash": "sha256-71c5a9f3c63e902b3f9a1c7ee80b6d2409d8b75ab2d04e865a47f1c9a41f2e6d", "member_set_hash": "sha256-e80b6d243f9a1c7ea41f2e6d5a47f1c9b2d04e8609d8b75ac63e902b71c5a9f3", "environment_hash": "sha256-5a47f1c9b2d04e8609d8b75ae80b6d243f9a1c7ec63e902b71c5a9f3a41f2e6d", "cycle": 1, "tasks": ["parser"]}]
+
+    CyclePlanLockedStep:
+      description: "A council on the board locks the tasks that can begin, and all that are running or submitted. Members may now claim them. It is signed by the role proposer or operator. It needs an open `plan` window."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["CYCLE_PLAN_LOCKED"]}
+        "inputs": {"$ref": "#/components/schemas/CyclePlanLockedInputs"}
+
+    CycleReviewOpenedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    CycleReviewOpenedStep:
+      description: "No planned task is running or can be claimed, the phase holds up other work, or the deadline has passed. Running attempts go on. It is signed by the role proposer or operator. It needs an open `review` window."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["CYCLE_REVIEW_OPENED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/CycleReviewOpenedInputs"}, {"type": "null"}]}
+
+    ApprovedWorkInput:
+      description: "Names a task and its submitted commit, or its evidence if it has no commit."
+      type: "object"
+      required: ["task", "commit"]
+      properties:
+        "task": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The id of the task, from `Execution.Plan.Board.Tasks`."}
+        "commit": {"type": "string", "minLength": 1, "maxLength": 512, "description": "The approved submission. Copy `Tasks.Entries[task].Commit`, or the task's `Evidence` if that is empty."}
+      additionalProperties: false
+
+    CycleWorkAcceptedInputs:
+      description: "Lists the approved submissions that the council accepts in this cycle. The list may be empty."
+      type: "object"
+      properties:
+        "submissions": {"type": "array", "items": {"$ref": "#/components/schemas/ApprovedWorkInput"}, "maxItems": 256, "description": "The `DONE` tasks of the plan that have the approvals that they need, each at most once."}
+      additionalProperties: false
+      examples: [{"submissions": [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24"}]}]
+
+    CycleWorkAcceptedStep:
+      description: "Accepts the approved submissions, which are then merged or become pull requests. No other step accepts a council's work. It is signed by the role proposer or operator. It needs an open `reverb` window."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["CYCLE_WORK_ACCEPTED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/CycleWorkAcceptedInputs"}, {"type": "null"}]}
+
+    CycleSubmittedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    CycleSubmittedStep:
+      description: "Submits the cycle's commits and pull requests for curation. It is signed by the role proposer or operator. It needs an open `reverb` window."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["CYCLE_SUBMITTED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/CycleSubmittedInputs"}, {"type": "null"}]}
+
+    CycleEndedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    CycleEndedStep:
+      description: "Ends the cycle in a new time window, and records what it has delivered. Unfinished tasks join a later plan. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["CYCLE_ENDED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/CycleEndedInputs"}, {"type": "null"}]}
+
+    CycleInterruptedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    CycleInterruptedStep:
+      description: "Ends the cycle early, because a replacement was seated. Its tasks join the next plan with their work. It is signed by the role proposer or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["CYCLE_INTERRUPTED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/CycleInterruptedInputs"}, {"type": "null"}]}
+
+    ResultsRemovedInputs:
+      description: "Lists a council's finished tasks to remove."
+      type: "object"
+      required: ["tasks"]
+      properties:
+        "tasks": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 100, "description": "Distinct keys of `Results.Entries`: tasks whose `SinceMs` is at least the retention period ago."}
+        "archived": {"type": "boolean", "description": "Whether the archive has the tasks as they are now. It must be true if the retention policy has `Archive`."}
+      additionalProperties: false
+      examples: [{"tasks": ["parser"], "archived": true}]
+
+    ResultsRemovedStep:
+      description: "The leader removes a council's finished tasks, with their results, once they are older than the retention period. It is signed by the role node."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["RESULTS_REMOVED"]}
+        "inputs": {"$ref": "#/components/schemas/ResultsRemovedInputs"}
+
+    PlanOriginInput:
+      description: "Names the plan file that a task comes from."
+      type: "object"
+      required: ["file"]
+      properties:
+        "file": {"type": "string", "minLength": 1, "maxLength": 512, "description": "The path of the plan file."}
+        "digest": {"type": "string", "maxLength": 128, "description": "A hash that you compute of the task's text in the file, to notice later edits. Any form is accepted, and empty means none."}
+        "phase": {"type": "string", "maxLength": 128, "description": "The phase under which the file lists the task. Empty means none."}
+        "withdrawn": {"type": "boolean", "description": "Whether the file no longer lists the task. This alone does not drop the task."}
+      additionalProperties: false
+
+    IssueDetailsInput:
+      description: "Gives the labels and the priority that a task's issue has at the forge. They are only for information, and no rule depends on them."
+      type: "object"
+      properties:
+        "labels": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 128}, "maxItems": 100, "description": "The names of the issue's labels, copied from the forge."}
+        "priority": {"type": ["string", "null"], "minLength": 1, "maxLength": 128, "description": "The issue's priority in the forge's own words, or null if it has none."}
+      additionalProperties: false
+
+    NewTaskInput:
+      description: "Describes a task to add to the board."
+      type: "object"
+      required: ["id", "title"]
+      properties:
+        "id": {"type": "string", "description": "An id of your choice that is not yet in `Tasks.Entries`: 1 to 64 of a-z, 0-9 and inner hyphens."}
+        "title": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The task's title, as free text."}
+        "text": {"type": "string", "maxLength": 65536, "description": "The instructions for the agent, as free text. Empty if the title is enough."}
+        "after": {"type": "array", "items": {"type": "string"}, "maxItems": 800, "description": "The distinct ids of the tasks that this one depends on, from `Tasks.Entries` or from the same inputs. Cycles are refused."}
+        "priority": {"type": "integer", "minimum": 0, "maximum": 4, "description": "The priority that you choose, from 0 (most urgent) to 4. 2 is normal. The default is `2`."}
+        "labels": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 128}, "maxItems": 8, "description": "Labels of your choice. A pool of agents takes the task only if it has them all, and `role:ROLE` reserves it for that role of a council."}
+        "files": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 512}, "maxItems": 32, "description": "The paths in the repository that you expect the task to change. They are only a hint."}
+        "source": {"type": "string", "maxLength": 512, "description": "Where the task comes from, such as the URL of its issue. Empty means none."}
+        "outside": {"type": "boolean", "description": "Whether a stranger may have written the title or the text."}
+        "order": {"type": ["integer", "null"], "minimum": 1, "maximum": 9007199254740991, "description": "The position that you choose for the task in the start order, lowest first. Null means the task's `Number` times 1048576."}
+        "origin": {"anyOf": [{"$ref": "#/components/schemas/PlanOriginInput"}, {"type": "null"}], "description": "The plan file that the task comes from, or null if there is none. An agent must leave it out."}
+        "goal": {"type": "boolean", "description": "Whether the task asks an agent to propose a plan of further tasks. An agent cannot add a goal."}
+        "auto_accept": {"type": "boolean", "description": "Whether the goal's plan needs no approval. It may be true only together with `goal`."}
+        "issue": {"anyOf": [{"$ref": "#/components/schemas/IssueDetailsInput"}, {"type": "null"}], "description": "The labels and the priority of the task's issue at the forge, or null if it has no issue."}
+        "acceptance": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "A shell command of your choice that must fail before the work and pass after it; missing means none. Only an operator may send it, and not for a goal."}
+      additionalProperties: false
+
+    TasksAddedInputs:
+      description: "Lists the tasks to add to the board. They may depend on each other."
+      type: "object"
+      required: ["tasks"]
+      properties:
+        "tasks": {"type": "array", "items": {"$ref": "#/components/schemas/NewTaskInput"}, "minItems": 1, "maxItems": 1000, "description": "The new tasks, with distinct ids. They are numbered in this order."}
+      additionalProperties: false
+      examples: [{"tasks": [{"id": "parser", "title": "Write the GeoJSON parser", "text": "Read points and polygons."}, {"id": "renderer", "title": "Draw the map", "after": ["parser"]}]}]
+
+    TasksAddedStep:
+      description: "Adds tasks to the board. Agents may claim each one as soon as the tasks that it depends on are finished. It is signed by the role proposer:execution or agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASKS_ADDED"]}
+        "inputs": {"$ref": "#/components/schemas/TasksAddedInputs"}
+
+    TaskEditedInputs:
+      description: "Gives a task's new title and text."
+      type: "object"
+      required: ["task", "title"]
+      properties:
+        "task": {"type": "string", "description": "The id of an `OPEN` or `STUCK` task: a key of `Tasks.Entries`."}
+        "title": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The new title, as free text."}
+        "text": {"type": "string", "maxLength": 65536, "description": "The whole new instructions, as free text. An empty or missing value erases the current text."}
+        "outside": {"type": "boolean", "description": "Whether a stranger may have written the title or the text. It replaces the current value, even if left out."}
+        "issue": {"anyOf": [{"$ref": "#/components/schemas/IssueDetailsInput"}, {"type": "null"}], "description": "The issue's current labels and priority at the forge; null keeps the recorded ones. It is ignored if the task has no `Issue`."}
+      additionalProperties: false
+      examples: [{"task": "parser", "title": "Write the GeoJSON parser", "text": "Read points, lines and polygons."}]
+
+    TaskEditedStep:
+      description: "Changes the description of a task that nobody is working on or has done. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_EDITED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskEditedInputs"}
+
+    TaskRevisionInput:
+      description: "Describes the changes to one task. A field that is left out stays as it is."
+      type: "object"
+      required: ["id"]
+      properties:
+        "id": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`. To send `title`, `text`, `after`, `acceptance` or `drop`, the task must be `OPEN` or `STUCK`, or be reopened here."}
+        "title": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The new title, as free text."}
+        "text": {"type": "string", "maxLength": 65536, "description": "The whole new instructions, as free text."}
+        "after": {"type": "array", "items": {"type": "string"}, "maxItems": 800, "description": "The distinct ids of all tasks that this one now depends on, from `Tasks.Entries`. Cycles are refused."}
+        "priority": {"type": "integer", "minimum": 0, "maximum": 4, "description": "The new priority that you choose, from 0 (most urgent) to 4. 2 is normal."}
+        "labels": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 128}, "maxItems": 8, "description": "All labels that a pool of agents now needs to take the task, chosen freely. An empty list removes them."}
+        "files": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 512}, "maxItems": 32, "description": "All paths in the repository that you now expect the task to change. An empty list removes them."}
+        "order": {"type": "integer", "minimum": 1, "maximum": 9007199254740991, "description": "The position that you choose for the task in the start order, lowest first. A task without `Order` is at its `Number` times 1048576."}
+        "origin": {"$ref": "#/components/schemas/PlanOriginInput", "description": "The plan file that the task comes from. It replaces the task's whole `Origin`."}
+        "drop": {"type": "string", "maxLength": 4096, "description": "If not empty, drops the task and gives the reason, as free text. It cannot be combined with `reopen`."}
+        "reopen": {"type": "string", "maxLength": 4096, "description": "If not empty, reopens a `DROPPED` task and gives the reason, as free text. Its failures are reset."}
+        "acceptance": {"type": "string", "maxLength": 4096, "description": "A shell command of your choice that must fail before the work and pass after it; empty removes it. Only an operator may send this field."}
+      additionalProperties: false
+
+    TasksRevisedInputs:
+      description: "Lists changes to tasks. Either all of them are made, or none."
+      type: "object"
+      required: ["tasks"]
+      properties:
+        "tasks": {"type": "array", "items": {"$ref": "#/components/schemas/TaskRevisionInput"}, "minItems": 1, "maxItems": 1000, "description": "Your changes, with at most one item for each task."}
+      additionalProperties: false
+      examples: [{"tasks": [{"id": "renderer", "title": "Draw the map as SVG", "priority": 1}]}]
+
+    TasksRevisedStep:
+      description: "Updates tasks to match a changed plan. Tasks on which work has begun are neither reworded nor dropped. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASKS_REVISED"]}
+        "inputs": {"$ref": "#/components/schemas/TasksRevisedInputs"}
+
+    TasksConfiguredInputs:
+      description: "Sets the board's branches, its check, and how many approvals and tries a task has. A field that is left out is reset to its default. To keep a value, copy it from `Tasks.Rules`."
+      type: "object"
+      properties:
+        "base": {"type": "string", "maxLength": 200, "description": "The name of the branch on which you want agents to begin, such as `main`. Empty means not set."}
+        "target": {"type": "string", "maxLength": 200, "description": "The name of the branch into which you want accepted work merged. Empty means `swoosh/merged`."}
+        "check": {"type": "string", "maxLength": 4096, "description": "A shell command of your choice that must succeed before work is merged. Empty checks nothing."}
+        "approvals": {"type": "integer", "minimum": 0, "maximum": 64, "description": "How many approvals by agents you require for a submission; one by an operator is always enough. With 0, a board without a council accepts work at once, unless it has `holds`. The default is `1`."}
+        "tries": {"type": "integer", "minimum": 1, "maximum": 1000, "description": "The retry limit that you choose: after this many failed attempts, a task waits for a person. The default is `3`."}
+      additionalProperties: false
+      examples: [{"base": "main", "target": "swoosh/merged", "check": "make test", "approvals": 1, "tries": 3}]
+
+    TasksConfiguredStep:
+      description: "An operator sets the branch for accepted work, the check that it must pass, and the number of approvals that it needs. It is signed by the role operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASKS_CONFIGURED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/TasksConfiguredInputs"}, {"type": "null"}]}
+
+    TaskBranchesSetInputs:
+      description: "Names the board's base branch and target branch."
+      type: "object"
+      required: ["base"]
+      properties:
+        "base": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The name of the branch on which you want agents to begin, such as `main`."}
+        "target": {"type": "string", "maxLength": 200, "description": "The name of the branch into which you want accepted work merged; empty means `swoosh/merged`. It is ignored if `Tasks.Rules.Target` is already set."}
+      additionalProperties: false
+      examples: [{"base": "main", "target": "swoosh/merged"}]
+
+    TaskBranchesSetStep:
+      description: "Sets the branches of a board that has none, such as that of a project which a webhook has created. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_BRANCHES_SET"]}
+        "inputs": {"$ref": "#/components/schemas/TaskBranchesSetInputs"}
+
+    SharedAnswerInput:
+      description: "Gives a question and its answer, which the agents of every task get."
+      type: "object"
+      required: ["question", "answer"]
+      properties:
+        "question": {"type": "string", "maxLength": 4096, "description": "The question, as free text, which may be empty. The state keeps the first 300 characters."}
+        "answer": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The answer, as free text."}
+      additionalProperties: false
+
+    TaskRulesChangedInputs:
+      description: "Changes the board's rules that `TASKS_CONFIGURED` does not set. A rule that is left out stays as it is."
+      type: "object"
+      properties:
+        "follow_ups": {"type": ["integer", "null"], "minimum": 0, "maximum": 2147483647, "description": "How many tasks you let agents add in total, including the `Tasks.FollowUps` so far. 0 allows none, and null any number."}
+        "answers": {"type": "array", "items": {"$ref": "#/components/schemas/SharedAnswerInput"}, "maxItems": 16, "description": "All answers that you want the agents of every task to get. The list replaces `Tasks.Rules.Answers`."}
+        "setup": {"type": "string", "maxLength": 4096, "description": "A shell command of your choice that prepares each workspace. Empty removes it."}
+        "protected": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 4096}, "maxItems": 64, "description": "Your gitignore-style patterns of the paths whose change needs a person's approval. The list replaces `Tasks.Rules.Protected`."}
+        "caches": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 4096}, "maxItems": 16, "description": "The ignored folders that you want kept from one check to the next, replacing `Tasks.Rules.Caches`. Each is a relative path without a trailing slash, and no part may be empty, `.`, `..` or `.git`."}
+      additionalProperties: false
+      examples: [{"setup": "uv sync", "protected": [".github/"], "follow_ups": 10}]
+
+    TaskRulesChangedStep:
+      description: "An operator sets the setup command, protected paths, caches, the limit on follow-up tasks or shared answers. It is signed by the role operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_RULES_CHANGED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/TaskRulesChangedInputs"}, {"type": "null"}]}
+
+    TaskClaimedInputs:
+      description: "Names the task and the agent, and says how long the claim lasts unless it is extended."
+      type: "object"
+      required: ["task", "agent", "lease_ms"]
+      properties:
+        "task": {"type": "string", "description": "The id of an `OPEN` task that waits for no other: a key of `Tasks.Entries`."}
+        "agent": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The name that the agent chooses for itself. The claim belongs to your principal, not to this name."}
+        "lease_ms": {"type": "integer", "minimum": 1000, "maximum": 86400000, "description": "How long you want the claim to last, in milliseconds from now. `TASK_RENEWED` extends it."}
+      additionalProperties: false
+      examples: [{"task": "parser", "agent": "ada", "lease_ms": 60000}]
+
+    TaskClaimedStep:
+      description: "An agent claims an open task, which no other agent can then claim. Refused while agents are paused or a budget is spent. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_CLAIMED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskClaimedInputs"}
+
+    UsageReportInput:
+      description: "Reports what an attempt has used. A figure that is left out is unknown."
+      type: "object"
+      properties:
+        "input_tokens": {"type": ["integer", "null"], "minimum": 0, "maximum": 9007199254740991, "description": "The input tokens that the agent reports, including `cached_tokens`. Null means unknown."}
+        "output_tokens": {"type": ["integer", "null"], "minimum": 0, "maximum": 9007199254740991, "description": "The output tokens that the agent reports. Null means unknown."}
+        "cached_tokens": {"type": ["integer", "null"], "minimum": 0, "maximum": 9007199254740991, "description": "How many of the input tokens the agent reports as cached. Null means unknown."}
+        "cost_micros": {"type": ["integer", "null"], "minimum": 0, "maximum": 9007199254740991, "description": "The cost that the agent reports, in millionths of a US dollar. Null means unknown."}
+      additionalProperties: false
+
+    TaskRenewedInputs:
+      description: "Extends an agent's claim on a task, and reports its progress."
+      type: "object"
+      required: ["task", "lease_ms"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task that you have claimed: a key of `Tasks.Entries`."}
+        "lease_ms": {"type": "integer", "minimum": 1000, "maximum": 86400000, "description": "How long you want the claim to last, in milliseconds from now. It replaces the remaining time."}
+        "note": {"type": "string", "maxLength": 4096, "description": "The agent's progress, as free text. Empty keeps the previous note."}
+        "usage": {"$ref": "#/components/schemas/UsageReportInput", "description": "The attempt's total usage so far, not the increase. A figure lower than an earlier one is ignored."}
+        "messages": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The `Number` of the last of `Tasks.Entries[task].Messages` that the agent has received, or 0 for none."}
+        "withdraws": {"type": "boolean", "description": "Whether the agent no longer waits for an answer to its open request."}
+      additionalProperties: false
+      examples: [{"task": "parser", "lease_ms": 60000, "note": "Running the tests", "usage": {"input_tokens": 12000, "output_tokens": 800}}]
+
+    TaskRenewedStep:
+      description: "The agent's heartbeat. It extends the claim, and reports the usage so far. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_RENEWED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskRenewedInputs"}
+
+    TaskSentBackInputs:
+      description: "Says why the work goes back to the agent that still has the task."
+      type: "object"
+      required: ["task", "reason"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task that you have claimed: a key of `Tasks.Entries`."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "How the work failed, as free text for later attempts."}
+      additionalProperties: false
+      examples: [{"task": "parser", "reason": "The check fails in test_empty_polygon."}]
+
+    TaskSentBackStep:
+      description: "The work has failed the check or its acceptance command before the review. That counts as a failed attempt, and the same agent continues. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_SENT_BACK"]}
+        "inputs": {"$ref": "#/components/schemas/TaskSentBackInputs"}
+
+    AttemptReportInput:
+      description: "Holds an agent's report about its attempt at a task."
+      type: "object"
+      required: ["number"]
+      properties:
+        "number": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The attempt's number, from 1: `Tasks.Entries[task].Claims` as it was right after your claim. A review has the number of the attempt that it reviewed."}
+        "base": {"type": "string", "description": "The full git hash of the commit on which the attempt began. Empty means unknown."}
+        "merges": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "How many tasks in `Tasks.Entries` were finished when the attempt began. Count those that were `MERGED`, `DROPPED`, or `ACCEPTED` without a commit."}
+        "wrote": {"type": "boolean", "description": "False if the agent has changed nothing. An agent that has is an author, and may not review the task. The default is `true`."}
+        "usage": {"$ref": "#/components/schemas/UsageReportInput", "description": "The usage of the whole attempt, including what its heartbeats have reported."}
+        "transcript": {"type": "string", "description": "The plain SHA-256 of the agent's raw output, as `sha256-` and 64 lower-case hex digits. Empty means none."}
+        "messages": {"type": ["integer", "null"], "minimum": 0, "maximum": 2147483647, "description": "The `Number` of the last of `Tasks.Entries[task].Messages` that the agent has received, or 0 for none. A submission is refused if there is a later message, unless this is null."}
+        "kind": {"type": "string", "maxLength": 128, "description": "Your name for the agent's program, such as `claude`. Empty means unknown."}
+      additionalProperties: false
+
+    TaskDraftInput:
+      description: "Describes a task in the plan for a goal."
+      type: "object"
+      required: ["id", "title"]
+      properties:
+        "id": {"type": "string", "description": "An id of your choice, new on the board and unique in the plan: 1 to 64 of a-z, 0-9 and inner hyphens."}
+        "title": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The task's title, as free text."}
+        "text": {"type": "string", "maxLength": 65536, "description": "The instructions for the agent, as free text. Empty if the title is enough."}
+        "after": {"type": "array", "items": {"type": "string"}, "maxItems": 800, "description": "The distinct ids of the tasks that this one depends on, from `Tasks.Entries` or from the same plan. Cycles are refused."}
+        "priority": {"type": "integer", "minimum": 0, "maximum": 4, "description": "The priority that you choose, from 0 (most urgent) to 4. 2 is normal. The default is `2`."}
+        "labels": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 128}, "maxItems": 8, "description": "Labels of your choice. A pool of agents takes the task only if it has them all, and `role:ROLE` reserves it for that role of a council."}
+        "files": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 512}, "maxItems": 32, "description": "The paths in the repository that you expect the task to change. They are only a hint."}
+        "acceptance": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "A shell command of your choice that must fail before the work and pass after it; missing means none. It is run only if an operator sends it with `TASK_JUDGED`, and is otherwise a suggestion."}
+      additionalProperties: false
+
+    FindingInput:
+      description: "Reports something that was noticed about a submission."
+      type: "object"
+      required: ["kind"]
+      properties:
+        "kind": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A kind from docs/reference/findings.md, such as `tests_changed`. Other words are accepted too."}
+        "subjects": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 300}, "maxItems": 8, "description": "The first few tests, files or commands that the finding concerns, as free text."}
+        "more": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "How many further subjects you have left out of `subjects`."}
+      additionalProperties: false
+
+    EvidenceRunInput:
+      description: "Reports one result of testing a submission."
+      type: "object"
+      required: ["kind", "outcome"]
+      properties:
+        "kind": {"type": "string", "minLength": 1, "maxLength": 128, "description": "Which command ran on which files: a kind from docs/reference/findings.md#test-runs, such as `base` or `submission`. Other words are accepted too."}
+        "outcome": {"type": "string", "minLength": 1, "maxLength": 128, "description": "An outcome from docs/reference/findings.md#test-runs, such as `passed` or `failed`. Other words are accepted too."}
+        "tests_passed": {"type": ["integer", "null"], "minimum": 0, "maximum": 2147483647, "description": "How many tests the test runner reported as passed, or null if it reported no individual tests."}
+        "starts": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "How often you ran the command for this submission. 0 if the result was already known."}
+        "duration_ms": {"type": "integer", "minimum": 0, "maximum": 9007199254740991, "description": "How long those runs took, in milliseconds. 0 if the result was already known."}
+      additionalProperties: false
+
+    UnpushedSubmissionInput:
+      description: "Names the machine that has a submitted commit, and says why the shared remote lacks that commit."
+      type: "object"
+      required: ["machine", "cause", "reason"]
+      properties:
+        "machine": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Your name for the machine that has the commit."}
+        "cause": {"type": "string", "description": "`withheld` (the work seems to contain a secret or changes a protected CI file, so an operator must allow the push) or `refused` (the remote refuses pushes from this machine)."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The scan's findings or the remote's error message, as free text."}
+      additionalProperties: false
+
+    TaskDoneInputs:
+      description: "Submits a commit, or the address of a result outside the repository, and says how the work was tested."
+      type: "object"
+      required: ["task"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task that you claimed: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The full git hash of your commit: 40 or 64 lower-case hex digits. Empty if there is nothing to merge."}
+        "branch": {"type": "string", "maxLength": 200, "description": "The name of the branch on which you have put the commit. Empty means none."}
+        "evidence": {"type": "string", "maxLength": 512, "description": "The address of a result outside the repository, in a form of your choice. Required if `commit` is empty."}
+        "note": {"type": "string", "maxLength": 4096, "description": "The agent's summary of the work, as free text."}
+        "holds": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 4096}, "maxItems": 16, "description": "The reasons why only a person may approve the submission, as free text. Empty if you have none."}
+        "remarks": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 4096}, "maxItems": 16, "description": "What a reviewer should look at, as free text."}
+        "attempt": {"anyOf": [{"$ref": "#/components/schemas/AttemptReportInput"}, {"type": "null"}], "description": "Your report about the attempt that ends here, or null for none."}
+        "signature": {"type": "string", "description": "Your Ed25519 signature of the `task-submission` statement, as 128 lower-case hex digits, or empty. Nodes do not verify it; it goes into the merge's receipt (docs/reference/receipt-format.md#the-receipt-of-a-merge)."}
+        "proposal": {"type": "array", "items": {"$ref": "#/components/schemas/TaskDraftInput"}, "maxItems": 50, "description": "The tasks that you propose as the plan for a goal; empty for any other task. With a plan, leave out `commit` and send `evidence`, such as `plan:1`."}
+        "findings": {"type": "array", "items": {"$ref": "#/components/schemas/FindingInput"}, "maxItems": 32, "description": "What your tests and the diff have shown, with at most one item of each `kind`."}
+        "runs": {"type": "array", "items": {"$ref": "#/components/schemas/EvidenceRunInput"}, "maxItems": 16, "description": "How you tested the submission, with at most one item of each `kind`."}
+        "base": {"type": "string", "description": "The full git hash of the commit from which the submitted change is measured. Empty means unknown."}
+        "change": {"type": "string", "description": "The id of the difference between `base` and `commit`, as 64 lower-case hex digits without a prefix, or empty. It requires `base`; compute it as in docs/reference/receipt-format.md#the-receipt-of-a-change."}
+        "unpushed": {"anyOf": [{"$ref": "#/components/schemas/UnpushedSubmissionInput"}, {"type": "null"}], "description": "Why only your machine has the commit, or null if no push is pending. It requires `commit`, and for the cause `withheld` also `holds`."}
+      additionalProperties: false
+      examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "branch": "parser", "note": "The parser reads points and polygons.", "attempt": {"number": 1, "base": "4b7e0d9571c5a9f3a41f2e6d3f9a1c7ec63e902b"}}]
+
+    TaskDoneStep:
+      description: "The agent submits its work, as a commit or as a link to the result. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_DONE"]}
+        "inputs": {"$ref": "#/components/schemas/TaskDoneInputs"}
+
+    TaskDoneLateInputs:
+      description: "Names the commit with the work and its branch, or else the address of a result that is not in the repository."
+      type: "object"
+      required: ["task"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task that you claimed: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The full git hash of your commit: 40 or 64 lower-case hex digits. Empty if there is nothing to merge."}
+        "branch": {"type": "string", "maxLength": 200, "description": "The name of the branch on which you have put the commit. Empty means none."}
+        "evidence": {"type": "string", "maxLength": 512, "description": "The address of a result outside the repository, in a form of your choice. Required if `commit` is empty."}
+        "note": {"type": "string", "maxLength": 4096, "description": "The agent's summary of the work, as free text."}
+      additionalProperties: false
+      examples: [{"task": "parser", "evidence": "ucxl://ada:developer@atlas:parser/*^/result.md", "note": "The parser reads points and polygons."}]
+
+    TaskDoneLateStep:
+      description: "A caller of WHOOSH's routes submits its work after its claim has ended. That counts if nobody has claimed the task since. It is signed by the role agent."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_DONE_LATE"]}
+        "inputs": {"$ref": "#/components/schemas/TaskDoneLateInputs"}
+
+    TaskReturnedInputs:
+      description: "Says why a task is given back. Unless the claim's owner or an operator signs, the attempt is recorded as interrupted by a lost lease."
+      type: "object"
+      required: ["task", "reason"]
+      properties:
+        "task": {"type": "string", "description": "The id of a `CLAIMED` task: a key of `Tasks.Entries`."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the attempt ended, as free text. For the outcome `question`, this is the question."}
+        "failed": {"type": "boolean", "description": "Whether the attempt has failed. It may be true only if `outcome` is empty or `failed`."}
+        "outcome": {"type": "string", "description": "How the attempt ended: `failed`, `blocked`, `question`, `unavailable` or `interrupted`. Empty means `failed` if the field `failed` is true, and otherwise `interrupted`."}
+        "cause": {"type": "string", "description": "Why the agent was unavailable or interrupted: `login`, `limit`, `outage`, `machine`, `unknown`, `stopped`, `sleep`, `lease`, `budget` or `pause`. Empty means none."}
+        "needs": {"type": "array", "items": {"type": "string"}, "maxItems": 64, "description": "For `blocked`, the ids from `Tasks.Entries` to add to the task's dependencies. An id that is unknown or would create a cycle is skipped."}
+        "until_merges": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "For `blocked`, the total number of finished tasks on the board at which to try again, such as `attempt.merges` plus 1. 0 waits for none."}
+        "until_ms": {"type": "integer", "minimum": 0, "maximum": 9007199254740991, "description": "For `unavailable`, when the agent expects to work again, in milliseconds since 1970. 0 means unknown."}
+        "attempt": {"anyOf": [{"$ref": "#/components/schemas/AttemptReportInput"}, {"type": "null"}], "description": "Your report about the attempt that ends here, or null for none. Only the claim's owner may send one."}
+      additionalProperties: false
+      examples: [{"task": "parser", "outcome": "question", "reason": "Should the parser accept 3D coordinates?", "attempt": {"number": 1, "wrote": false}}]
+
+    TaskReturnedStep:
+      description: "An attempt has ended without a submission, or its claim has expired. Only a failure counts toward the task's retry limit. It is signed by the role agent or node or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_RETURNED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskReturnedInputs"}
+
+    TaskAttemptRecordedInputs:
+      description: "Reports a review, or an attempt whose claim has already ended."
+      type: "object"
+      required: ["task", "role", "agent", "outcome", "started_ms", "attempt"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`."}
+        "role": {"type": "string", "description": "What the agent was run for: `work` or `review`. If the work is already recorded as interrupted, only `attempt` and `cause` update that record."}
+        "agent": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The name that the agent chooses for itself."}
+        "outcome": {"type": "string", "description": "How the attempt ended: `submitted` (for a review, a verdict was given), `failed`, `blocked`, `question`, `unavailable`, `interrupted` or `conflict`."}
+        "started_ms": {"type": "integer", "minimum": 0, "maximum": 9007199254740991, "description": "When the attempt began by your clock, in milliseconds since 1970."}
+        "attempt": {"$ref": "#/components/schemas/AttemptReportInput", "description": "The agent's report. Its `number` must name a claim that has ended, and for `work` one of your own."}
+        "cause": {"type": "string", "description": "Why the agent was unavailable or interrupted: `login`, `limit`, `outage`, `machine`, `unknown`, `stopped`, `sleep`, `lease`, `budget` or `pause`. Empty means none."}
+        "reason": {"type": "string", "maxLength": 4096, "description": "Why the attempt ended, as free text. The state keeps the first 300 characters."}
+      additionalProperties: false
+      examples: [{"task": "parser", "role": "review", "agent": "bo", "outcome": "submitted", "started_ms": 1767614400000, "attempt": {"number": 1, "wrote": false, "usage": {"input_tokens": 9000, "output_tokens": 300}}}]
+
+    TaskAttemptRecordedStep:
+      description: "An agent reports a review, or an attempt whose claim had already ended. The task keeps its state. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_ATTEMPT_RECORDED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskAttemptRecordedInputs"}
+
+    TaskAnsweredInputs:
+      description: "Answers the question that a task waits for."
+      type: "object"
+      required: ["task", "answer"]
+      properties:
+        "task": {"type": "string", "description": "The id of a `STUCK` task whose `Wait.Outcome` is `question`: a key of `Tasks.Entries`."}
+        "answer": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Your answer to the question in `Tasks.Entries[task].Wait.Reason`, as free text."}
+        "for_all": {"type": "boolean", "description": "Whether the agents of every task get the answer. It is then also added to `Tasks.Rules.Answers`."}
+      additionalProperties: false
+      examples: [{"task": "parser", "answer": "Yes, but ignore the altitude."}]
+
+    TaskAnsweredStep:
+      description: "A person answers an agent's question. The task is open again, and the next attempt gets the answer. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_ANSWERED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskAnsweredInputs"}
+
+    LineCommentInput:
+      description: "Holds a comment on a line or a file of a submission."
+      type: "object"
+      required: ["file", "line", "text"]
+      properties:
+        "file": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The file's path in the repository."}
+        "line": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The line's number in the file, from 1. 0 means the whole file."}
+        "text": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The comment, as free text."}
+        "quote": {"type": "string", "maxLength": 1000, "description": "The code that the comment refers to, copied from the file. Empty means none."}
+        "removed": {"type": "boolean", "description": "Whether `line` refers to the file before the change, and not to the submitted file."}
+      additionalProperties: false
+
+    TaskJudgedInputs:
+      description: "Gives a verdict on exactly the named commit (or evidence) of a task."
+      type: "object"
+      required: ["task", "commit", "verdict"]
+      properties:
+        "task": {"type": "string", "description": "The id of a `DONE` task: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The submission that you reviewed. Copy `Tasks.Entries[task].Commit`, or the task's `Evidence` if that is empty."}
+        "verdict": {"type": "string", "description": "Your verdict: `approve` or `reject`."}
+        "reason": {"type": "string", "maxLength": 4096, "description": "The reason for your verdict, as free text. A rejection requires one."}
+        "signature": {"type": "string", "description": "For an approval, your Ed25519 signature of the `task-verdict` statement, as 128 lower-case hex digits, or empty. Nodes do not verify it; it goes into the merge's receipt (docs/reference/receipt-format.md#the-receipt-of-a-merge)."}
+        "tasks": {"type": "array", "items": {"$ref": "#/components/schemas/TaskDraftInput"}, "maxItems": 50, "description": "Only for an operator's approval of a goal's plan: the tasks to add instead of `Tasks.Entries[task].Goal.Proposal`. If it is empty, the proposed tasks are added, but their acceptance commands are not run."}
+        "comments": {"type": "array", "items": {"$ref": "#/components/schemas/LineCommentInput"}, "maxItems": 50, "description": "Your comments on lines or files, for the next attempt. Only a rejection may have any."}
+      additionalProperties: false
+      examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "verdict": "approve", "reason": "The tests cover both shapes."}]
+
+    TaskJudgedStep:
+      description: "A reviewer approves or rejects the submission. Except for operators, nobody may judge work that they wrote part of. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_JUDGED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskJudgedInputs"}
+
+    TaskPushAllowedInputs:
+      description: "Names a task's submitted commit that has not been pushed to the shared remote yet."
+      type: "object"
+      required: ["task", "commit"]
+      properties:
+        "task": {"type": "string", "description": "The id of a `DONE` or `ACCEPTED` task that has `Unpushed`: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The submitted commit. Copy it from `Tasks.Entries[task].Commit`."}
+      additionalProperties: false
+      examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24"}]
+
+    TaskPushAllowedStep:
+      description: "An operator lets a withheld submission be pushed to the shared remote. That does not approve it. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_PUSH_ALLOWED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskPushAllowedInputs"}
+
+    TaskPushedInputs:
+      description: "Names the submission, and the branch of the shared remote that has it now."
+      type: "object"
+      required: ["task", "commit", "branch"]
+      properties:
+        "task": {"type": "string", "description": "The id of a `DONE` or `ACCEPTED` task that has `Unpushed`: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The submitted commit. Copy it from `Tasks.Entries[task].Commit`."}
+        "branch": {"type": "string", "maxLength": 200, "description": "The name of the shared remote's branch to which you have pushed the commit."}
+      additionalProperties: false
+      examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "branch": "parser"}]
+
+    TaskPushedStep:
+      description: "A submission that was only on its agent's machine has been pushed to the shared remote. It is signed by the role agent or registrar or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_PUSHED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskPushedInputs"}
+
+    TaskPushFailedInputs:
+      description: "Says why the remote has refused the submission."
+      type: "object"
+      required: ["task", "commit", "reason"]
+      properties:
+        "task": {"type": "string", "description": "The id of a `DONE` or `ACCEPTED` task that has `Unpushed`: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The submitted commit. Copy it from `Tasks.Entries[task].Commit`."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The remote's error message, as free text."}
+        "failed": {"type": "boolean", "description": "Whether the work itself is the cause, which counts a failed attempt and reopens the task. Otherwise the submission keeps waiting for its push."}
+      additionalProperties: false
+      examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "reason": "data/world.json exceeds the remote's size limit.", "failed": true}]
+
+    TaskPushFailedStep:
+      description: "The remote refuses a submission that waits for its push. If the work is the cause, the task is open again. It is signed by the role agent or registrar or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_PUSH_FAILED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskPushFailedInputs"}
+
+    TaskDelayedInputs:
+      description: "Says why a task's accepted commit is not merged yet."
+      type: "object"
+      required: ["task", "commit"]
+      properties:
+        "task": {"type": "string", "description": "The id of an `ACCEPTED` task: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The accepted commit. Copy it from `Tasks.Entries[task].Commit`."}
+        "reason": {"type": "string", "maxLength": 4096, "description": "What delays the merge, as free text. Leave out this and `cause` once nothing delays it any more."}
+        "cause": {"type": ["string", "null"], "minLength": 1, "maxLength": 128, "description": "A reason code of your choice, such as `target_checked_out`, or null for none."}
+      additionalProperties: false
+      examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "reason": "The target branch is checked out.", "cause": "target_checked_out"}]
+
+    TaskDelayedStep:
+      description: "Records why an accepted task cannot be merged yet, so that everybody can see the reason. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_DELAYED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskDelayedInputs"}
+
+    TaskMergedInputs:
+      description: "Reports the merge of a task's accepted commit."
+      type: "object"
+      required: ["task", "commit", "merged"]
+      properties:
+        "task": {"type": "string", "description": "The id of an `ACCEPTED` task: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The accepted commit. Copy it from `Tasks.Entries[task].Commit`."}
+        "merged": {"type": "string", "description": "The full git hash of the target branch's commit that contains the work."}
+        "check": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The `Number` of a passed check in `Tasks.Entries[task].Checks`. 0 records the merge as unchecked."}
+        "pull_request": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "`Tasks.Entries[task].PullRequest.Number` if the forge has merged that pull request, and otherwise 0."}
+      additionalProperties: false
+      examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "merged": "e5a83b1709d8b75a3f9a1c7ee80b6d2471c5a9f3", "check": 1}]
+
+    TaskMergedStep:
+      description: "The accepted commit has been merged into the target branch. It counts as checked if the step names a check that it passed. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_MERGED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskMergedInputs"}
+
+    TaskReopenedInputs:
+      description: "Says why a task is reopened."
+      type: "object"
+      required: ["task", "reason"]
+      properties:
+        "task": {"type": "string", "description": "The id of a task that is neither `OPEN` nor `CLAIMED`: a key of `Tasks.Entries`."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the task is reopened, as free text for the next attempt."}
+        "failed": {"type": "boolean", "description": "Whether to count a failed attempt. If an operator sets neither this nor `conflict`, the task's failures are reset."}
+        "commit": {"type": "string", "description": "A copy of `Tasks.Entries[task].Commit`, to reopen the task only while that commit is accepted and not merged. Empty sets no such condition."}
+        "conflict": {"type": "boolean", "description": "Whether the commit no longer merges cleanly. True requires `commit`, and excludes `failed`."}
+        "files": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 4096}, "maxItems": 16, "description": "The paths of the conflicting files, as git reports them. Send them only with `conflict`."}
+        "fails_with": {"type": "string", "description": "The id of a merged task in `Tasks.Entries` together with which the commit fails the check, although it passes alone, or empty. Send it only with `failed`."}
+        "cause": {"type": "string", "description": "The kind of conflict: `files`, `discarded_work`, `dropped_base`, `pushed_commits`, or empty. It requires `conflict` and `against`, and a repeat with the same `against` counts as a failed attempt."}
+        "against": {"type": "string", "description": "The full git hash of the other commit, required with `cause` and otherwise empty. It is the target branch's oldest change to the files that the submission lacks (`files`), the discarded tip (`discarded_work`), the base that the branch lacks (`dropped_base`), or a person's commit in the pull request (`pushed_commits`)."}
+      additionalProperties: false
+      examples: [{"task": "parser", "reason": "The work conflicts with the target branch.", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "conflict": true, "files": ["atlas/parser.py"]}]
+
+    TaskReopenedStep:
+      description: "Makes a task open again, because its merge or check failed, or because a person wants it done again. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_REOPENED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskReopenedInputs"}
+
+    TaskDroppedInputs:
+      description: "Says why a task is dropped."
+      type: "object"
+      required: ["task", "reason"]
+      properties:
+        "task": {"type": "string", "description": "The id of a task that is neither `MERGED` nor `DROPPED`: a key of `Tasks.Entries`."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the task is no longer wanted, as free text."}
+        "failed": {"type": "boolean", "description": "Leave it out. It counts only in statecharts 3 and 4, which also use these inputs to give a task back."}
+      additionalProperties: false
+      examples: [{"task": "renderer", "reason": "A library will draw the map."}]
+
+    TaskDroppedStep:
+      description: "Drops a task that is no longer wanted. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_DROPPED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskDroppedInputs"}
+
+    TaskStoppedInputs:
+      description: "Says why a task must wait until a person opens it again."
+      type: "object"
+      required: ["task", "reason"]
+      properties:
+        "task": {"type": "string", "description": "The id of an `OPEN` or `CLAIMED` task: a key of `Tasks.Entries`."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you stop the task, as free text."}
+      additionalProperties: false
+      examples: [{"task": "parser", "reason": "The file format is about to change."}]
+
+    TaskStoppedStep:
+      description: "A person stops the work on a task. The task waits until somebody retries it. That does not count as a failed attempt. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_STOPPED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskStoppedInputs"}
+
+    TaskMessagedInputs:
+      description: "Holds a person's message for the agent that works on a task, and for every agent that works on the task later."
+      type: "object"
+      required: ["task", "text"]
+      properties:
+        "task": {"type": "string", "description": "The id of an `OPEN`, `CLAIMED` or `STUCK` task: a key of `Tasks.Entries`."}
+        "text": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The message, as free text."}
+      additionalProperties: false
+      examples: [{"task": "parser", "text": "Report the line number in each error."}]
+
+    TaskMessagedStep:
+      description: "A person sends a message to the agent that works on the task. Later attempts get the message too. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_MESSAGED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskMessagedInputs"}
+
+    OfferedChoiceInput:
+      description: "Describes one of the answers that an agent offers a person to choose from."
+      type: "object"
+      required: ["id", "label"]
+      properties:
+        "id": {"type": "string", "minLength": 1, "maxLength": 128, "description": "An id of your choice. `Tasks.Entries[task].Request.Answer` has it once the person chooses this answer."}
+        "label": {"type": "string", "minLength": 1, "maxLength": 128, "description": "What the person sees, as free text."}
+        "allows": {"type": "boolean", "description": "Whether choosing this answer grants the agent a permission."}
+      additionalProperties: false
+
+    TaskRequestMadeInputs:
+      description: "Holds a question or a request for permission that a running agent sends to a person. It replaces the agent's earlier request."
+      type: "object"
+      required: ["task", "kind", "text"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task that you have claimed: a key of `Tasks.Entries`."}
+        "kind": {"type": "string", "description": "The kind of request: `permission` or `question`."}
+        "text": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "What the agent asks, as free text."}
+        "detail": {"type": "string", "maxLength": 4096, "description": "The command or change that the request concerns, as free text. Empty means none."}
+        "choices": {"type": "array", "items": {"$ref": "#/components/schemas/OfferedChoiceInput"}, "maxItems": 16, "description": "The answers that you offer, with distinct ids. Empty allows any text as the answer."}
+      additionalProperties: false
+      examples: [{"task": "parser", "kind": "permission", "text": "May I add a dependency?", "detail": "uv add shapely", "choices": [{"id": "allow", "label": "Allow", "allows": true}, {"id": "deny", "label": "Deny"}]}]
+
+    TaskRequestMadeStep:
+      description: "A running agent asks for a permission or an answer, and keeps its claim while it waits. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_REQUEST_MADE"]}
+        "inputs": {"$ref": "#/components/schemas/TaskRequestMadeInputs"}
+
+    TaskRequestAnsweredInputs:
+      description: "Answers the open request of a running agent."
+      type: "object"
+      required: ["task", "attempt", "number", "answer"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`."}
+        "attempt": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of the running attempt. Copy it from `Tasks.Entries[task].Claims`."}
+        "number": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of the request. Copy it from `Tasks.Entries[task].Request.Number`."}
+        "answer": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The `Id` of one of `Tasks.Entries[task].Request.Choices`, or free text if there are none."}
+      additionalProperties: false
+      examples: [{"task": "parser", "attempt": 1, "number": 1, "answer": "allow"}]
+
+    TaskRequestAnsweredStep:
+      description: "A person answers the request of a running agent. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_REQUEST_ANSWERED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskRequestAnsweredInputs"}
+
+    BudgetLimitsInput:
+      description: "Gives the token limit and the cost limit of a budget. If both are left out, the budget is removed."
+      type: "object"
+      properties:
+        "tokens": {"type": ["integer", "null"], "minimum": 1, "maximum": 9007199254740991, "description": "The limit that you choose for the sum of input and output tokens. Null means no limit."}
+        "cost_micros": {"type": ["integer", "null"], "minimum": 1, "maximum": 9007199254740991, "description": "The limit that you choose for the cost, in millionths of a US dollar. Null means no limit."}
+      additionalProperties: false
+
+    BudgetsSetInputs:
+      description: "Sets the budget of each task, and that of each day. A budget that is left out stays as it is."
+      type: "object"
+      properties:
+        "task": {"$ref": "#/components/schemas/BudgetLimitsInput", "description": "Your budget for each task, over its attempts and reviews. It replaces both limits, so `{}` removes it."}
+        "day": {"$ref": "#/components/schemas/BudgetLimitsInput", "description": "Your budget for the project on each day in UTC. It replaces both limits, so `{}` removes it."}
+      additionalProperties: false
+      examples: [{"task": {"tokens": 2000000}, "day": {"cost_micros": 50000000}}]
+
+    BudgetsSetStep:
+      description: "An operator limits the tokens or the money that each task, and each day, may use. It is signed by the role operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["BUDGETS_SET"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/BudgetsSetInputs"}, {"type": "null"}]}
+
+    AgentsPausedInputs:
+      description: "Asks for a pause of all agents."
+      type: "object"
+      properties:
+        "now": {"type": "boolean", "description": "Whether you want running attempts to stop too. Otherwise they are allowed to finish."}
+      additionalProperties: false
+      examples: [{"now": true}]
+
+    AgentsPausedStep:
+      description: "No new attempt begins until the agents are resumed. Verdicts and merges continue. It is signed by the role operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["AGENTS_PAUSED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/AgentsPausedInputs"}, {"type": "null"}]}
+
+    AgentsResumedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    AgentsResumedStep:
+      description: "Ends the pause, so that agents may claim tasks again. It is signed by the role operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["AGENTS_RESUMED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/AgentsResumedInputs"}, {"type": "null"}]}
+
+    AgentsPresentInputs:
+      description: "Announces the signer's pool of agents, and replaces that signer's previous announcement."
+      type: "object"
+      required: ["kind", "role", "lease_ms"]
+      properties:
+        "kind": {"type": "string", "minLength": 1, "maxLength": 128, "description": "Your name for the agents' program, such as `claude`."}
+        "role": {"type": "string", "description": "What the agents do: `work` or `review`."}
+        "lease_ms": {"type": "integer", "minimum": 0, "maximum": 86400000, "description": "How long you want the pool to count as present, in milliseconds from now. 0 means that it has left."}
+        "size": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of agents in your pool. The default is `1`."}
+        "labels": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 128}, "maxItems": 8, "description": "Labels of your choice. The pool takes only tasks whose labels are all among these."}
+        "available": {"type": "boolean", "description": "False while the agents wait for a login, or for a usage limit to end. The default is `true`."}
+      additionalProperties: false
+      examples: [{"kind": "claude", "role": "work", "lease_ms": 60000, "size": 3}]
+
+    AgentsPresentStep:
+      description: "A pool of agents announces that it is running, or that it stops. Other pools can then leave suitable tasks to it. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["AGENTS_PRESENT"]}
+        "inputs": {"$ref": "#/components/schemas/AgentsPresentInputs"}
+
+    CheckStartedInputs:
+      description: "Describes a check that a merger has started."
+      type: "object"
+      required: ["purpose", "timeout_ms"]
+      properties:
+        "purpose": {"type": "string", "description": "What you check: `batch` (the target branch with submissions), `target` (that branch alone), `commits` (with commits that are not submissions) or `diagnosis` (a failing submission on an older commit of that branch)."}
+        "timeout_ms": {"type": "integer", "minimum": 0, "maximum": 31622400000, "description": "Your time limit for the check, in milliseconds from now. After that it counts as over."}
+        "tasks": {"type": "array", "items": {"type": "string"}, "maxItems": 64, "description": "The ids of the tasks whose submissions you check, from `Tasks.Entries`. Empty if there are none."}
+      additionalProperties: false
+      examples: [{"purpose": "batch", "timeout_ms": 600000, "tasks": ["parser"]}]
+
+    CheckStartedStep:
+      description: "A merger has started a check. This shows everybody what the merge queue is waiting for. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["CHECK_STARTED"]}
+        "inputs": {"$ref": "#/components/schemas/CheckStartedInputs"}
+
+    CheckedSubmissionInput:
+      description: "Names a task, and the task's submitted commit that a merger's check has included."
+      type: "object"
+      required: ["task", "commit"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The accepted commit. Copy it from `Tasks.Entries[task].Commit`, or the task does not record the check."}
+      additionalProperties: false
+
+    CheckFinishedInputs:
+      description: "Reports the result of running the setup command and the check on a git tree."
+      type: "object"
+      required: ["purpose", "tree", "outcome"]
+      properties:
+        "purpose": {"type": "string", "description": "What you checked: `batch` (the target branch with submissions), `target` (that branch alone), `commits` (with commits that are not submissions) or `diagnosis` (a failing submission on an older commit of that branch)."}
+        "tree": {"type": "string", "description": "The checked git tree, from `git rev-parse COMMIT^{tree}`: 40 or 64 lower-case hex digits."}
+        "outcome": {"type": "string", "description": "How the check ended: `passed`, `failed` or `setup_failed`."}
+        "command": {"type": "string", "maxLength": 4096, "description": "The check command that you ran. It must equal `Tasks.Rules.Check`."}
+        "setup": {"type": "string", "maxLength": 4096, "description": "The setup command that you ran. It must equal `Tasks.Rules.Setup`, or be empty if that is missing."}
+        "submissions": {"type": "array", "items": {"$ref": "#/components/schemas/CheckedSubmissionInput"}, "maxItems": 64, "description": "The submissions that you merged into the target branch to make the tree, at most one for each task."}
+        "duration_ms": {"type": "integer", "minimum": 0, "maximum": 31622400000, "description": "How long the check took, in milliseconds."}
+        "output": {"type": "string", "description": "The plain SHA-256 of the commands' output, as `sha256-` and 64 lower-case hex digits. If it is empty, a passed check counts as having run no check command."}
+        "failure": {"type": "string", "maxLength": 4096, "description": "The end of the output, as text. It is ignored if the check has passed."}
+        "machine": {"type": "string", "maxLength": 32, "description": "A stable id of your choice for the machine that ran the check. A pass after a failure of the same tree on the same machine is marked as flaky."}
+      additionalProperties: false
+      examples: [{"purpose": "batch", "tree": "62f1c8deb2d04e86c63e902ba41f2e6d5a47f1c9", "outcome": "passed", "command": "make test", "setup": "uv sync", "submissions": [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24"}], "duration_ms": 42000, "output": "sha256-94ac03f75a47f1c9a41f2e6d3f9a1c7ec63e902be80b6d2409d8b75ab2d04e86"}]
+
+    CheckFinishedStep:
+      description: "Records whether the project's check passed or failed, and on which git tree. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["CHECK_FINISHED"]}
+        "inputs": {"$ref": "#/components/schemas/CheckFinishedInputs"}
+
+    TargetMovedInputs:
+      description: "Names the target branch's new commit, and the recorded commit that it replaces."
+      type: "object"
+      required: ["branch", "commit"]
+      properties:
+        "branch": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The name of the target branch: `Tasks.Rules.Target`, or `swoosh/merged` if that is empty."}
+        "commit": {"type": "string", "description": "The full git hash of the target branch's new tip."}
+        "previous": {"type": "string", "description": "The recorded commit. Copy it from `Tasks.Queue.Commit`, or leave it empty if that is missing."}
+        "foreign": {"type": "array", "items": {"type": "string"}, "maxItems": 16, "description": "The full git hashes of commits on the branch that no merger has made. `TARGET_MOVED` adds them to `Tasks.Queue.Foreign`, and `TARGET_REBUILT` replaces that list."}
+        "resets": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of resets that you know of: `Tasks.Queue.Resets`, or 0 if that is missing. It is needed because a reset may leave the recorded commit unchanged."}
+      additionalProperties: false
+      examples: [{"branch": "swoosh/merged", "commit": "e5a83b1709d8b75a3f9a1c7ee80b6d2471c5a9f3", "previous": "4b7e0d9571c5a9f3a41f2e6d3f9a1c7ec63e902b", "resets": 0}]
+
+    TargetMovedStep:
+      description: "Records the new commit of the target branch. If the branch later loses merged work, a merger restores that work. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TARGET_MOVED"]}
+        "inputs": {"$ref": "#/components/schemas/TargetMovedInputs"}
+
+    TargetResetInputs:
+      description: "Names the commit to which the target branch is reset, and the work that the branch loses."
+      type: "object"
+      required: ["branch", "commit", "discarded", "reason"]
+      properties:
+        "branch": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The name of the target branch: `Tasks.Rules.Target`, or `swoosh/merged` if that is empty."}
+        "commit": {"type": "string", "description": "The full git hash of the commit to which you want the branch reset."}
+        "discarded": {"type": "string", "description": "The full git hash of the branch's tip before the reset."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you reset the branch, as free text. It is recorded in each task that is reopened or dropped."}
+        "previous": {"type": "string", "description": "The recorded commit. Copy it from `Tasks.Queue.Commit`, or leave it empty if that is missing."}
+        "tasks": {"type": "array", "items": {"type": "string"}, "maxItems": 1000, "description": "The ids of the tasks whose merges the branch loses, from `Tasks.Entries`. A task is ignored unless it is `MERGED`, or `ACCEPTED` with a commit."}
+        "drop": {"type": "boolean", "description": "Whether you want those tasks dropped. Otherwise they are reopened."}
+        "foreign": {"type": "array", "items": {"type": "string"}, "maxItems": 16, "description": "The commits from `Tasks.Queue.Foreign`, which no merger has made, that the branch loses."}
+      additionalProperties: false
+      examples: [{"branch": "swoosh/merged", "commit": "4b7e0d9571c5a9f3a41f2e6d3f9a1c7ec63e902b", "discarded": "e5a83b1709d8b75a3f9a1c7ee80b6d2471c5a9f3", "previous": "e5a83b1709d8b75a3f9a1c7ee80b6d2471c5a9f3", "reason": "The parser swaps latitude and longitude.", "tasks": ["parser"]}]
+
+    TargetResetStep:
+      description: "A person moves the target branch back. The merged tasks that it loses are opened again or dropped. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TARGET_RESET"]}
+        "inputs": {"$ref": "#/components/schemas/TargetResetInputs"}
+
+    BaseFollowedInputs:
+      description: "Names the newest commit of the user's branch."
+      type: "object"
+      required: ["branch", "commit"]
+      properties:
+        "branch": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The name of the user's branch, from `Tasks.Rules.Base`."}
+        "commit": {"type": "string", "description": "The full git hash of that branch's newest commit."}
+        "version": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The version that you have read. Copy `Tasks.Queue.Following.Version`, or send 0 if that is missing."}
+      additionalProperties: false
+      examples: [{"branch": "main", "commit": "ac0974e3e80b6d2409d8b75a5a47f1c9b2d04e86", "version": 0}]
+
+    BaseFollowedStep:
+      description: "A merger records the user's newest commit before it brings that into the target, so that a later rewrite is noticed. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BASE_FOLLOWED"]}
+        "inputs": {"$ref": "#/components/schemas/BaseFollowedInputs"}
+
+    WorkLocationInput:
+      description: "Names another commit that contains a task's merged work."
+      type: "object"
+      required: ["task", "merge", "commit"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`. An unknown id is ignored."}
+        "merge": {"type": "string", "description": "The full git hash of the task's merge commit, as in `Tasks.Entries[task].Merged`."}
+        "commit": {"type": "string", "description": "The full git hash of the commit in which you have found the same change as in `merge`."}
+      additionalProperties: false
+
+    WorkLocatedInputs:
+      description: "Lists merged work that a merger has found in other commits."
+      type: "object"
+      properties:
+        "taken": {"type": "array", "items": {"$ref": "#/components/schemas/WorkLocationInput"}, "maxItems": 200, "description": "The merged work that you have found in commits of the user's branch, such as a squash."}
+        "carried": {"type": "array", "items": {"$ref": "#/components/schemas/WorkLocationInput"}, "maxItems": 200, "description": "The merged work that has a new merge commit on the rebuilt target branch. An item is ignored unless its `merge` is the task's current `Merged`."}
+        "version": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The version that you have read. Copy `Tasks.Queue.Following.Version`, or send 0 if that is missing."}
+      additionalProperties: false
+      examples: [{"taken": [{"task": "parser", "merge": "e5a83b1709d8b75a3f9a1c7ee80b6d2471c5a9f3", "commit": "ac0974e3e80b6d2409d8b75a5a47f1c9b2d04e86"}], "version": 1}]
+
+    WorkLocatedStep:
+      description: "A merger has found merged work in other commits, such as the user's squash. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["WORK_LOCATED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/WorkLocatedInputs"}, {"type": "null"}]}
+
+    RebuildAnswerInput:
+      description: "Gives a person's choice about what happens to one commit of the target branch when that branch is rebuilt."
+      type: "object"
+      required: ["commit", "choice"]
+      properties:
+        "commit": {"type": "string", "description": "The full git hash of the task's merge commit (`Tasks.Entries[task].Merged`), or of a commit that no merger has made."}
+        "choice": {"type": "string", "description": "`keep` (the work stays on the target branch), `taken` (the user's branch has all that they want of it), `redo` (leave it out and reopen the task) or `drop` (leave it out and drop the task)."}
+        "task": {"type": "string", "description": "The id of the merged task: a key of `Tasks.Entries`. Empty for a commit that no merger has made."}
+      additionalProperties: false
+
+    TargetRebuildRequestedInputs:
+      description: "Asks for a rebuild of the target branch."
+      type: "object"
+      properties:
+        "answers": {"type": "array", "items": {"$ref": "#/components/schemas/RebuildAnswerInput"}, "maxItems": 200, "description": "A person's choices for commits that SWOOSH cannot decide about by itself. Earlier answers for other commits stay."}
+        "version": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The version that you have read. Copy `Tasks.Queue.Following.Version`, or send 0 if that is missing."}
+      additionalProperties: false
+      examples: [{"answers": [{"commit": "e5a83b1709d8b75a3f9a1c7ee80b6d2471c5a9f3", "choice": "keep", "task": "parser"}], "version": 2}]
+
+    TargetRebuildRequestedStep:
+      description: "A person wants the target rebuilt on their branch, and says what becomes of work that may have been removed. It is signed by the role operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["TARGET_REBUILD_REQUESTED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/TargetRebuildRequestedInputs"}, {"type": "null"}]}
+
+    TargetRebuiltInputs:
+      description: "Names the new commit of the target branch, which was rebuilt on the user's branch."
+      type: "object"
+      required: ["branch", "commit", "base"]
+      properties:
+        "branch": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The name of the target branch: `Tasks.Rules.Target`, or `swoosh/merged` if that is empty."}
+        "commit": {"type": "string", "description": "The full git hash of the target branch's new tip."}
+        "previous": {"type": "string", "description": "The recorded commit. Copy it from `Tasks.Queue.Commit`, or leave it empty if that is missing."}
+        "foreign": {"type": "array", "items": {"type": "string"}, "maxItems": 16, "description": "The full git hashes of commits on the branch that no merger has made. `TARGET_MOVED` adds them to `Tasks.Queue.Foreign`, and `TARGET_REBUILT` replaces that list."}
+        "resets": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of resets that you know of: `Tasks.Queue.Resets`, or 0 if that is missing. It is needed because a reset may leave the recorded commit unchanged."}
+        "base": {"type": "string", "description": "The full git hash of the commit of the user's branch on which you have built `commit`."}
+        "replaced": {"type": "array", "items": {"type": "string"}, "maxItems": 16, "description": "The full git hashes of the target branch's tips that this rebuild replaces. They are added to `Tasks.Queue.Following.Replaced`."}
+        "removed": {"type": "array", "items": {"type": "string"}, "maxItems": 16, "description": "The full git hashes of the oldest commits below those tips that the user has removed from their branch. They are added to `Tasks.Queue.Following.Removed`."}
+        "version": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The version that you have read. Copy `Tasks.Queue.Following.Version`, or send 0 if that is missing."}
+      additionalProperties: false
+      examples: [{"branch": "swoosh/merged", "commit": "17db52c0c63e902b71c5a9f3b2d04e863f9a1c7e", "previous": "e5a83b1709d8b75a3f9a1c7ee80b6d2471c5a9f3", "resets": 0, "base": "ac0974e3e80b6d2409d8b75a5a47f1c9b2d04e86", "replaced": ["e5a83b1709d8b75a3f9a1c7ee80b6d2471c5a9f3"], "version": 3}]
+
+    TargetRebuiltStep:
+      description: "The user's branch was rewritten. The target is now that branch, plus the work that they have not taken. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TARGET_REBUILT"]}
+        "inputs": {"$ref": "#/components/schemas/TargetRebuiltInputs"}
+
+    MergeWarningRaisedInputs:
+      description: "Holds a merger's warning: what has happened, what to do, and the output of a check."
+      type: "object"
+      required: ["code", "text"]
+      properties:
+        "code": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A reason code of your choice, such as `target_broken`. To clear a warning, copy its `Code` from `Tasks.Queue.Warnings`."}
+        "task": {"type": "string", "description": "The id of the task that the warning is about, from `Tasks.Entries`. Empty if it is about the project."}
+        "text": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "What has happened, as free text."}
+        "advice": {"type": "string", "maxLength": 4096, "description": "What a person should do, as free text. Empty means no advice."}
+        "detail": {"type": "string", "maxLength": 4096, "description": "The output of the check that the warning is about. Empty means none."}
+        "commit": {"type": "string", "description": "The full git hash of the commit that the warning is about, or empty. A warning that is raised again with the same value keeps its `SinceMs`."}
+      additionalProperties: false
+      examples: [{"code": "commits", "text": "Your newest commit fails the check, and is left out.", "advice": "Fix the tests on main.", "commit": "ac0974e3e80b6d2409d8b75a5a47f1c9b2d04e86"}]
+
+    MergeWarningRaisedStep:
+      description: "Records something that a merger wants people to know, such as that their newest commits are left out of the target. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["MERGE_WARNING_RAISED"]}
+        "inputs": {"$ref": "#/components/schemas/MergeWarningRaisedInputs"}
+
+    MergeWarningClearedInputs:
+      description: "Names a warning. A board has at most one for each combination of code and task. Any code is accepted, so that a new kind of warning needs no new statechart."
+      type: "object"
+      required: ["code"]
+      properties:
+        "code": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A reason code of your choice, such as `target_broken`. To clear a warning, copy its `Code` from `Tasks.Queue.Warnings`."}
+        "task": {"type": "string", "description": "The id of the task that the warning is about, from `Tasks.Entries`. Empty if it is about the project."}
+      additionalProperties: false
+      examples: [{"code": "commits"}]
+
+    MergeWarningClearedStep:
+      description: "A merger has found that the cause of a warning is gone. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["MERGE_WARNING_CLEARED"]}
+        "inputs": {"$ref": "#/components/schemas/MergeWarningClearedInputs"}
+
+    TaskDeliverySetInputs:
+      description: "Says whether and how accepted work is delivered as pull requests."
+      type: "object"
+      properties:
+        "forge": {"type": "string", "description": "Your forge's API: `github`, `gitlab` or `gitea` (also for Forgejo). Empty means that SWOOSH merges the work itself."}
+        "reopens": {"type": "boolean", "description": "Whether closing a pull request reopens its task as a failed attempt, instead of leaving it to a person. True requires `forge`."}
+        "stacks": {"type": "boolean", "description": "Whether a task may begin once its dependencies are in open pull requests. True requires `forge`."}
+      additionalProperties: false
+      examples: [{"forge": "gitea", "stacks": true}]
+
+    TaskDeliverySetStep:
+      description: "Sets whether accepted work is delivered as pull requests or merged by SWOOSH. The setting applies to every merger. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_DELIVERY_SET"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/TaskDeliverySetInputs"}, {"type": "null"}]}
+
+    PullDependencyInput:
+      description: "Names an unmerged task on which a pull request builds."
+      type: "object"
+      required: ["task"]
+      properties:
+        "task": {"type": "string", "description": "The id of the unmerged task: a key of `Tasks.Entries`."}
+        "commit": {"type": ["string", "null"], "description": "That task's submission, from `Tasks.Entries[task].Commit`. Null if the pull request does not include it."}
+      additionalProperties: false
+
+    PullContentInput:
+      description: "Names the commits of a pull request. The task's own change is the difference between `base` and `head`."
+      type: "object"
+      required: ["base", "head"]
+      properties:
+        "base": {"type": "string", "description": "The full git hash of the commit on which the task's own change builds."}
+        "head": {"type": "string", "description": "The full git hash of the newest commit that you have pushed to the pull request."}
+        "dependencies": {"type": "array", "items": {"$ref": "#/components/schemas/PullDependencyInput"}, "maxItems": 800, "description": "The unmerged tasks on which you have built the pull request. Empty if it is not stacked."}
+      additionalProperties: false
+
+    TaskDeliveredInputs:
+      description: "Describes a task's pull request, and the submission that it contains."
+      type: "object"
+      required: ["task", "number", "url", "commit"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`."}
+        "number": {"type": "integer", "minimum": 1, "maximum": 2147483647, "description": "The pull request's number at the forge. While the task has an open pull request, it must be that one."}
+        "url": {"type": "string", "maxLength": 512, "description": "The pull request's address at the forge, which begins with `https://` or `http://`."}
+        "commit": {"type": "string", "description": "The submission that the pull request contains. Copy `Tasks.Entries[task].Commit`, or the task's `PullRequest.Commit` if the same pull request still has that submission."}
+        "closed": {"type": "boolean", "description": "Whether the pull request was closed without a merge."}
+        "content": {"anyOf": [{"$ref": "#/components/schemas/PullContentInput"}, {"type": "null"}], "description": "The commits that you made for the pull request from the submission. Null keeps the recorded ones if `number` and `commit` are unchanged, and otherwise means that it has the submitted commit itself."}
+        "altered": {"type": "boolean", "description": "Whether the change that the forge has merged differs from the commits that were made for the pull request."}
+      additionalProperties: false
+      examples: [{"task": "parser", "number": 12, "url": "https://git.example.com/maps/atlas/pulls/12", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24"}]
+
+    TaskDeliveredStep:
+      description: "Records the pull request that contains the task's submission, or that it was closed. The task keeps its state. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_DELIVERED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskDeliveredInputs"}
+
+    TaskChangesRequestedInputs:
+      description: "Says which changes a person or a check at the forge requests for the task's accepted commit."
+      type: "object"
+      required: ["task", "commit", "by", "reason"]
+      properties:
+        "task": {"type": "string", "description": "The id of an `ACCEPTED` task: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The accepted commit. Copy it from `Tasks.Entries[task].Commit`, not from the forge."}
+        "by": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The name of the person or the check at the forge, such as `gitea:grace`."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "What must change, as free text for the next attempt."}
+        "comments": {"type": "array", "items": {"$ref": "#/components/schemas/LineCommentInput"}, "maxItems": 50, "description": "The review's comments on lines or files, copied from the forge."}
+        "events": {"type": "object", "additionalProperties": {"type": "integer", "minimum": 0, "maximum": 253402300799999}, "maxProperties": 200, "description": "Maps your stable id for each review, comment and check behind the request to its time at the forge, in milliseconds since 1970. An event that `Tasks.Entries[task].Handled` covers is refused."}
+      additionalProperties: false
+      examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "by": "gitea:grace", "reason": "Handle empty files.", "comments": [{"file": "atlas/parser.py", "line": 18, "text": "This list may be empty."}], "events": {"comment-31": 1767614400000}}]
+
+    TaskChangesRequestedStep:
+      description: "A review or a failed check at the forge rejects the submission. The next attempt gets that feedback. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_CHANGES_REQUESTED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskChangesRequestedInputs"}
+
+    TaskDeclinedInputs:
+      description: "Names a pull request that was closed, or that was merged without its change reaching the base branch."
+      type: "object"
+      required: ["task", "number", "reason"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`."}
+        "number": {"type": "integer", "minimum": 1, "maximum": 2147483647, "description": "The pull request that is recorded as open. Copy it from `Tasks.Entries[task].PullRequest.Number`."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "What the person wrote when closing it, or what went wrong with the merge, as free text."}
+        "events": {"type": "object", "additionalProperties": {"type": "integer", "minimum": 0, "maximum": 253402300799999}, "maxProperties": 200, "description": "Maps your stable id for each forge event behind `reason` to its time at the forge, in milliseconds since 1970. `TASK_DECLINED` refuses an event that `Tasks.Entries[task].Handled` covers."}
+      additionalProperties: false
+      examples: [{"task": "parser", "number": 12, "reason": "This change is too large.", "events": {"comment-32": 1767618000000}}]
+
+    TaskDeclinedStep:
+      description: "A person has closed the task's pull request. The task waits until somebody retries it. That does not count as a failed attempt. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_DECLINED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskDeclinedInputs"}
+
+    TaskMergedAtForgeInputs:
+      description: "Names the pull request that a person has merged, and the commit of the base branch that contains it."
+      type: "object"
+      required: ["task", "number", "merged"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`."}
+        "number": {"type": "integer", "minimum": 1, "maximum": 2147483647, "description": "The pull request that is recorded as open. Copy it from `Tasks.Entries[task].PullRequest.Number`."}
+        "merged": {"type": "string", "description": "The full git hash of the base branch's commit that contains the work, from the forge."}
+      additionalProperties: false
+      examples: [{"task": "parser", "number": 12, "merged": "e5a83b1709d8b75a3f9a1c7ee80b6d2471c5a9f3"}]
+
+    TaskMergedAtForgeStep:
+      description: "A person has merged the task's pull request, although the task had been opened again or dropped since. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_MERGED_AT_FORGE"]}
+        "inputs": {"$ref": "#/components/schemas/TaskMergedAtForgeInputs"}
+
+    TaskMergeMissedInputs:
+      description: "Names a pull request that was closed, or that was merged without its change reaching the base branch."
+      type: "object"
+      required: ["task", "number", "reason"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`."}
+        "number": {"type": "integer", "minimum": 1, "maximum": 2147483647, "description": "The pull request that is recorded as open. Copy it from `Tasks.Entries[task].PullRequest.Number`."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "What the person wrote when closing it, or what went wrong with the merge, as free text."}
+        "events": {"type": "object", "additionalProperties": {"type": "integer", "minimum": 0, "maximum": 253402300799999}, "maxProperties": 200, "description": "Maps your stable id for each forge event behind `reason` to its time at the forge, in milliseconds since 1970. `TASK_DECLINED` refuses an event that `Tasks.Entries[task].Handled` covers."}
+      additionalProperties: false
+      examples: [{"task": "parser", "number": 12, "reason": "The pull request was merged, but main lacks its change."}]
+
+    TaskMergeMissedStep:
+      description: "The forge has merged the task's pull request, but the base branch lacks its change. The task waits for a person. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_MERGE_MISSED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskMergeMissedInputs"}
+
+    TaskSteeredInputs:
+      description: "Gives a command that a person has given for a task at the forge."
+      type: "object"
+      required: ["task", "action", "by", "events"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`."}
+        "action": {"type": "string", "description": "The command: `message`, `answer`, `retry`, `drop`, or `nothing` to only record the events as handled."}
+        "by": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The person's name at the forge, such as `gitea:grace`. You must check their rights there yourself."}
+        "events": {"type": "object", "additionalProperties": {"type": "integer", "minimum": 0, "maximum": 253402300799999}, "maxProperties": 200, "description": "Maps your stable id for each forge event with the command, such as `comment-17`, to its time at the forge in milliseconds since 1970. Send at least one, and none that `Tasks.Entries[task].Handled` covers."}
+        "reason": {"type": "string", "maxLength": 4096, "description": "The person's text, which may be empty only for `nothing`. To answer a request with choices, send the `Id` of one."}
+        "state": {"type": "string", "description": "The state that the task must still be in, copied from `Tasks.Entries[task].State`: `OPEN`, `CLAIMED`, `DONE`, `ACCEPTED`, `MERGED`, `STUCK` or `DROPPED`. Empty means any."}
+      additionalProperties: false
+      examples: [{"task": "parser", "action": "retry", "by": "gitea:grace", "reason": "Make it smaller.", "events": {"comment-33": 1767621600000}, "state": "STUCK"}]
+
+    TaskSteeredStep:
+      description: "A person with rights at the forge answers a question, sends a message, or retries or drops the task. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_STEERED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskSteeredInputs"}
+
+    BriefAddedInputs:
+      description: "Gives a council a new design brief."
+      type: "object"
+      required: ["task", "title"]
+      properties:
+        "task": {"type": "string", "description": "The brief's id on the board: 1 to 64 of a-z, 0-9 and inner hyphens. Choose an unused one for `BRIEF_ADDED`, and send its key in `Tasks.Entries` for `BRIEF_REVISED`."}
+        "title": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The brief's title, as free text."}
+        "text": {"type": "string", "maxLength": 65536, "description": "The whole brief below its title, as free text. A revision must change the title or the text."}
+        "outside": {"type": "boolean", "description": "Whether a stranger may have written the brief. Once true, it stays true in later revisions."}
+        "auto_accept": {"type": "boolean", "description": "Whether most of the brief's plans need no approval. Each revision sets it again, and it must be false if `outside` is true."}
+        "file": {"type": ["string", "null"], "minLength": 1, "maxLength": 512, "description": "The path of the file from which you read the brief, or null if there is none."}
+        "checklist": {"type": "boolean", "description": "Whether the brief lists its own tasks, which you add with `TASKS_ADDED`. It is then only read, and neither planned nor verified."}
+        "source": {"type": "string", "maxLength": 4096, "description": "The address of the issue from which you read the brief. Empty means none."}
+      additionalProperties: false
+      examples: [{"task": "maps", "title": "An atlas", "text": "Draw maps from GeoJSON files.", "file": "BRIEF.md"}]
+
+    BriefAddedStep:
+      description: "Gives a council a design brief, as a goal on the board. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BRIEF_ADDED"]}
+        "inputs": {"$ref": "#/components/schemas/BriefAddedInputs"}
+
+    BriefRevisedInputs:
+      description: "Gives the whole text of a brief."
+      type: "object"
+      required: ["task", "title"]
+      properties:
+        "task": {"type": "string", "description": "The brief's id on the board: 1 to 64 of a-z, 0-9 and inner hyphens. Choose an unused one for `BRIEF_ADDED`, and send its key in `Tasks.Entries` for `BRIEF_REVISED`."}
+        "title": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The brief's title, as free text."}
+        "text": {"type": "string", "maxLength": 65536, "description": "The whole brief below its title, as free text. A revision must change the title or the text."}
+        "outside": {"type": "boolean", "description": "Whether a stranger may have written the brief. Once true, it stays true in later revisions."}
+        "auto_accept": {"type": "boolean", "description": "Whether most of the brief's plans need no approval. Each revision sets it again, and it must be false if `outside` is true."}
+      additionalProperties: false
+      examples: [{"task": "maps", "title": "An atlas", "text": "Draw maps from GeoJSON files. Write them as SVG."}]
+
+    BriefRevisedStep:
+      description: "The brief was edited. Its tasks that have not begun wait until a plan for the new revision is accepted. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BRIEF_REVISED"]}
+        "inputs": {"$ref": "#/components/schemas/BriefRevisedInputs"}
+
+    CriterionInput:
+      description: "Proposes a criterion: one thing that can be observed once the brief is met."
+      type: "object"
+      required: ["id", "text", "quote"]
+      properties:
+        "id": {"type": "string", "description": "An id of your choice, unique in the brief: 1 to 64 of a-z, 0-9 and inner hyphens."}
+        "text": {"type": "string", "minLength": 1, "maxLength": 600, "description": "What can be observed, as free text."}
+        "quote": {"type": "string", "minLength": 1, "maxLength": 600, "description": "One unbroken passage that asks for it, copied from the brief or from an answer, message or verdict about the brief. White space, emphasis and quotation marks may differ."}
+        "tasks": {"type": "array", "items": {"type": "string"}, "maxItems": 50, "description": "The ids of the tasks for this criterion, only from `proposal` in the same inputs."}
+      additionalProperties: false
+
+    BriefPlannedInputs:
+      description: "Proposes a plan for one revision of a brief. Each of its lists may be empty."
+      type: "object"
+      required: ["task", "revision"]
+      properties:
+        "task": {"type": "string", "description": "The id of the brief that you have claimed: a key of `Tasks.Entries`."}
+        "revision": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The revision that you planned for. Copy it from `Tasks.Entries[task].Goal.Brief.Revision`."}
+        "criteria": {"type": "array", "items": {"$ref": "#/components/schemas/CriterionInput"}, "description": "All criteria of the brief, at most 50. Repeat those of `Tasks.Entries[task].Goal.Brief.Criteria` that should stay."}
+        "proposal": {"type": "array", "items": {"$ref": "#/components/schemas/TaskDraftInput"}, "maxItems": 50, "description": "The new tasks that you propose. They are added when the plan is accepted."}
+        "drop": {"type": "array", "items": {"type": "string"}, "maxItems": 800, "description": "The ids of the tasks to drop, from `Tasks.Entries[task].Goal.Added`. Each must be `OPEN` or `STUCK`, and never have been claimed."}
+        "holds": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 4096}, "maxItems": 16, "description": "The reasons why only a person may accept the plan, as free text. Empty if you have none."}
+        "note": {"type": "string", "maxLength": 4096, "description": "The planner's summary, as free text."}
+        "attempt": {"anyOf": [{"$ref": "#/components/schemas/AttemptReportInput"}, {"type": "null"}], "description": "Your report about the attempt that ends here, or null for none."}
+      additionalProperties: false
+      examples: [{"task": "maps", "revision": 2, "criteria": [{"id": "draws-svg", "text": "A GeoJSON file becomes an SVG map.", "quote": "Write them as SVG.", "tasks": ["svg-export"]}], "proposal": [{"id": "svg-export", "title": "Write maps as SVG"}]}]
+
+    BriefPlannedStep:
+      description: "The planner proposes criteria and tasks for a brief. A person accepts them with TASK_JUDGED. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BRIEF_PLANNED"]}
+        "inputs": {"$ref": "#/components/schemas/BriefPlannedInputs"}
+
+    CriterionResultInput:
+      description: "Gives a verifier's result for one criterion."
+      type: "object"
+      required: ["id", "verdict", "evidence"]
+      properties:
+        "id": {"type": "string", "description": "The criterion's `Id`, copied from the brief's `Goal.Brief.Criteria`."}
+        "verdict": {"type": "string", "description": "Your verdict: `met`, `unmet` or `cannot_tell`. Only `unmet` opens the brief for another plan."}
+        "evidence": {"type": "string", "minLength": 1, "maxLength": 1000, "description": "What you ran or read, as free text."}
+        "basis": {"type": "string", "description": "Says whether the transcript shows that the verifier `tried` this, only `read` it, or done `nothing`."}
+        "source": {"type": "string", "minLength": 1, "maxLength": 600, "description": "Names the command or file in the transcript that shows it."}
+      additionalProperties: false
+
+    BriefVerifiedInputs:
+      description: "Reports how far a commit meets one revision of a brief."
+      type: "object"
+      required: ["task", "revision", "commit", "results"]
+      properties:
+        "task": {"type": "string", "description": "The id of the verification task that you have claimed, not that of the brief. The brief's entry in `Tasks.Entries` has it in `Goal.Brief.VerificationTask`."}
+        "revision": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The revision that you verified. Copy `Goal.Brief.Revision` from the brief's entry in `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The full git hash of the commit that you examined, which has the brief's merged work."}
+        "results": {"type": "array", "items": {"$ref": "#/components/schemas/CriterionResultInput"}, "description": "Exactly one result for each of the brief's `Goal.Brief.Criteria`."}
+        "missed": {"type": "array", "items": {"$ref": "#/components/schemas/CriterionInput"}, "description": "New criteria that you propose for what the brief asks for, the commit lacks, and no criterion covers. A brief may have 50 criteria in total."}
+        "note": {"type": "string", "maxLength": 4096, "description": "The verifier's summary, as free text."}
+        "attempt": {"anyOf": [{"$ref": "#/components/schemas/AttemptReportInput"}, {"type": "null"}], "description": "Your report about the attempt that ends here, or null for none."}
+        "notes": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 4096}, "maxItems": 8, "description": "Holds what the verifier has told the user at the end of each of its runs. The default is `note`."}
+        "denied": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 600}, "maxItems": 100, "description": "Lists the commands and other tool calls that the verifier was not allowed."}
+      additionalProperties: false
+      examples: [{"task": "verify-maps", "revision": 2, "commit": "e5a83b1709d8b75a3f9a1c7ee80b6d2471c5a9f3", "results": [{"id": "draws-svg", "verdict": "met", "evidence": "Ran atlas draw world.json, and opened world.svg."}]}]
+
+    BriefVerifiedStep:
+      description: "A member reports which criteria of the brief the merged commit meets. What is unmet is planned again. It is signed by the role agent or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BRIEF_VERIFIED"]}
+        "inputs": {"$ref": "#/components/schemas/BriefVerifiedInputs"}
+
+    BriefCriterionUnmetInputs:
+      description: "Says that a person finds a criterion of a brief unmet."
+      type: "object"
+      required: ["task", "criterion", "reason"]
+      properties:
+        "task": {"type": "string", "description": "Is the id of the brief on the board."}
+        "criterion": {"type": "string", "description": "Is the criterion's id, from the brief's accepted plan."}
+        "reason": {"type": "string", "minLength": 1, "maxLength": 1000, "description": "Says what the person has seen. The planner and the next verifier get it."}
+      additionalProperties: false
+      examples: [{"task": "brief", "criterion": "draws", "reason": "The map stays empty for polygons."}]
+
+    BriefCriterionUnmetStep:
+      description: "A person finds a criterion unmet, whatever the verifier has said. It is planned again. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BRIEF_CRITERION_UNMET"]}
+        "inputs": {"$ref": "#/components/schemas/BriefCriterionUnmetInputs"}
+
+    TasksRemovedInputs:
+      description: "Lists the finished tasks to remove."
+      type: "object"
+      required: ["tasks"]
+      properties:
+        "tasks": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 100, "description": "Distinct keys of `Tasks.Entries`: finished tasks whose `SinceMs` is at least the retention period ago."}
+        "archived": {"type": "boolean", "description": "Whether the archive has the tasks as they are now. It must be true if the retention policy has `Archive`."}
+      additionalProperties: false
+      examples: [{"tasks": ["parser"], "archived": true}]
+
+    TasksRemovedStep:
+      description: "Tasks that have been finished for the retention period lose their texts. Their ids, outcomes and commits stay. It is signed by the role node."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASKS_REMOVED"]}
+        "inputs": {"$ref": "#/components/schemas/TasksRemovedInputs"}
+
+    ExecutionQuorumLostInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    ExecutionQuorumLostStep:
+      description: "Fewer than a majority of an elected council's members are present. Execution is put on hold, and keeps its phase. It is signed by the role node or proposer or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["EXECUTION_QUORUM_LOST", "QUORUM_LOST"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/ExecutionQuorumLostInputs"}, {"type": "null"}]}
+
+    ControlRecoveredInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    ControlRecoveredStep:
+      description: "A majority of the council's members is present again, so execution continues. It is signed by the role node or proposer or operator."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["CONTROL_RECOVERED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/ControlRecoveredInputs"}, {"type": "null"}]}
+
+    ControlPausedInputs:
+      description: "Gives the reason for the transition, as a sentence for later readers."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you propose the transition, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The repository is moving to another server."}]
+
+    ControlPausedStep:
+      description: "An operator puts the whole project on hold. All other regions keep their phases. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["CONTROL_PAUSED"]}
+        "inputs": {"$ref": "#/components/schemas/ControlPausedInputs"}
+
+    ControlResumedInputs:
+      description: "Gives the reason for the transition, as a sentence for later readers."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you propose the transition, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The repository has moved."}]
+
+    ControlResumedStep:
+      description: "An operator ends the pause, and the project continues where it was. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["CONTROL_RESUMED"]}
+        "inputs": {"$ref": "#/components/schemas/ControlResumedInputs"}
+
+    PolicyBreachedInputs:
+      description: "Lists the secret scanner's findings that breach the policy, and names the version of that policy."
+      type: "object"
+      required: ["rationale", "findings"]
+      properties:
+        "rationale": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the project is quarantined, as free text without the secret itself."}
+        "findings": {"type": "array", "items": {"$ref": "#/components/schemas/ReportedFindingState"}, "minItems": 1, "maxItems": 64, "description": "Your scanner's findings. At least one must have a severity that quarantines and, unless it has a `principal`, be in neither `Policy.Released` nor `Policy.Allowed`."}
+        "policy_version": {"type": "string", "maxLength": 128, "description": "The version of the policy that your scanner applied. Empty keeps `Policy.PolicyVersion`."}
+      additionalProperties: false
+      examples: [{"rationale": "A request contained a private key.", "findings": [{"rule": "private-key", "severity": "critical", "location": "inputs.note", "value_hash": "sha256-d7503be13f9a1c7e09d8b75ac63e902b71c5a9f3a41f2e6db2d04e865a47f1c9", "principal": "hmmm:pubkey:ed25519:ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf"}], "policy_version": "7"}]
+
+    PolicyBreachedStep:
+      description: "A scan found something that the policy forbids, in a request or in content. The project is quarantined. It is signed by the role node or provider:policy."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["POLICY_BREACHED"]}
+        "inputs": {"$ref": "#/components/schemas/PolicyBreachedInputs"}
+
+    PolicyFindingsAddedInputs:
+      description: "Lists findings of the secret scanner in the project's content."
+      type: "object"
+      required: ["findings"]
+      properties:
+        "findings": {"type": "array", "items": {"$ref": "#/components/schemas/ReportedFindingState"}, "minItems": 1, "maxItems": 64, "description": "The findings from your scan of the content. If there are too many, send several proposals."}
+      additionalProperties: false
+      examples: [{"findings": [{"rule": "private-key", "severity": "critical", "location": "tests/client.pem", "value_hash": "sha256-d7503be13f9a1c7e09d8b75ac63e902b71c5a9f3a41f2e6db2d04e865a47f1c9"}]}]
+
+    PolicyFindingsAddedStep:
+      description: "The scan of the content found more than one proposal can list. One release then covers them all. It is signed by the role proposer:ingestion or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["POLICY_FINDINGS_ADDED"]}
+        "inputs": {"$ref": "#/components/schemas/PolicyFindingsAddedInputs"}
+
+    PolicyFindingsApprovedInputs:
+      description: "Lists findings that the work on `task` has added to the content."
+      type: "object"
+      required: ["findings", "task"]
+      properties:
+        "findings": {"type": "array", "items": {"$ref": "#/components/schemas/ReportedFindingState"}, "minItems": 1, "maxItems": 64, "description": "The findings from your scan of the content. If there are too many, send several proposals."}
+        "task": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The id of the task that added the findings: a key of `Tasks.Entries`. It must have `Holds`, and an approval with `ByOperator` from a principal with the role `policy`."}
+      additionalProperties: false
+      examples: [{"task": "parser", "findings": [{"rule": "private-key", "severity": "critical", "location": "tests/server.pem", "value_hash": "sha256-d7503be13f9a1c7e09d8b75ac63e902b71c5a9f3a41f2e6db2d04e865a47f1c9"}]}]
+
+    PolicyFindingsApprovedStep:
+      description: "A person who may release a quarantine has approved the work that added these findings, so they cause none. It is signed by the role proposer:ingestion or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["POLICY_FINDINGS_APPROVED"]}
+        "inputs": {"$ref": "#/components/schemas/PolicyFindingsApprovedInputs"}
+
+    ReviewedFindingState:
+      description: "Names a finding that a person has reviewed, by its rule and place."
+      type: "object"
+      required: ["rule"]
+      properties:
+        "rule": {"type": "string", "description": "The finding's `Rule`, copied from `Policy.Findings`."}
+        "location": {"type": "string", "maxLength": 512, "description": "The finding's `Location`, copied from `Policy.Findings`."}
+      additionalProperties: false
+
+    PolicyQuarantineReleasedInputs:
+      description: "Says why a project may leave quarantine, and lists every finding that a person has reviewed."
+      type: "object"
+      required: ["reason", "findings"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the project may continue, as free text."}
+        "findings": {"type": "array", "items": {"$ref": "#/components/schemas/ReviewedFindingState"}, "minItems": 1, "maxItems": 64, "description": "Exactly the findings in `Policy.Findings`, in any order."}
+        "further": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "How many of `Policy.FurtherFindings` you have reviewed too, counted from the first. The others are not released, and can cause another quarantine."}
+      additionalProperties: false
+      examples: [{"reason": "Only the tests use this key.", "findings": [{"rule": "private-key", "location": "tests/server.pem"}]}]
+
+    PolicyQuarantineReleasedStep:
+      description: "A person with the role `policy` lifts the quarantine. They must list every finding, to show that they have seen them all. It is signed by the role policy."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["POLICY_QUARANTINE_RELEASED", "TRANSITION_QUARANTINE_RELEASE"]}
+        "inputs": {"$ref": "#/components/schemas/PolicyQuarantineReleasedInputs"}
+
+    PolicyUpdatedInputs:
+      description: "Gives a new policy's version and address, and the rules whose findings it quarantines."
+      type: "object"
+      required: ["policy_version", "policy", "quarantines"]
+      properties:
+        "policy_version": {"type": "string", "minLength": 1, "maxLength": 128, "description": "Your name for the new policy's version."}
+        "policy": {"type": "string", "minLength": 1, "maxLength": 512, "description": "The address of the new policy, in a form of your choice. This transition does not fetch it."}
+        "quarantines": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The names of all rules whose findings the new policy quarantines, spelled like `Rule` in `Policy.Findings`. Recorded findings of other rules are allowed, so an empty list ends the quarantine."}
+      additionalProperties: false
+      examples: [{"policy_version": "8", "policy": "https://policy.example.com/versions/8", "quarantines": ["private-key"]}]
+
+    PolicyUpdatedStep:
+      description: "Judges the recorded findings again under a new policy. The quarantine ends if that policy allows them all. It is signed by the role policy."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["POLICY_UPDATED"]}
+        "inputs": {"$ref": "#/components/schemas/PolicyUpdatedInputs"}
+
+    PolicyBlockConfirmedInputs:
+      description: "Gives the reason for the transition, as a sentence for later readers."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you propose the transition, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The repository contains production keys."}]
+
+    PolicyBlockConfirmedStep:
+      description: "A person with the role `policy` confirms the violation, which ends the project for good. It is signed by the role policy."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["POLICY_BLOCK_CONFIRMED", "CONFIRMED_BLOCK"]}
+        "inputs": {"$ref": "#/components/schemas/PolicyBlockConfirmedInputs"}
+
+    RetentionSetInputs:
+      description: "Says for how long a project's records stay on the nodes."
+      type: "object"
+      properties:
+        "period_ms": {"type": "integer", "minimum": 0, "maximum": 3162240000000, "description": "How long you want records, idempotency keys and finished tasks to stay, in milliseconds. 0 means forever, and any other value must be at least 1000."}
+        "archive": {"type": "boolean", "description": "Whether you want records and tasks removed only after they are archived."}
+        "allow_short": {"type": "boolean", "description": "It must be true for a period under a day. A request that is retried after the period is applied again."}
+        "follow_cluster": {"type": "boolean", "description": "Whether you want the cluster's retention policy to apply. If so, leave out `period_ms` and `archive`."}
+      additionalProperties: false
+      examples: [{"period_ms": 2592000000, "archive": true}]
+
+    RetentionSetStep:
+      description: "An admin says for how long this project's records, idempotency keys and finished tasks stay on the nodes. It is signed by the role admin."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["RETENTION_SET"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/RetentionSetInputs"}, {"type": "null"}]}
+
+    RecordsRemovedInputs:
+      description: "Names the last of a project's old records to remove, and gives the hashes of its chains as of that record."
+      type: "object"
+      required: ["seq", "index", "stamp_ms", "hlc", "record_hash", "decision", "state_hash", "ledger_digest"]
+      properties:
+        "seq": {"type": "integer", "minimum": 1, "maximum": 9007199254740991, "description": "The `seq` of the last WAL record to remove, from `GET /wal`. It must be 1 to 256 above `Retention.Removed.Seq` (0 if missing)."}
+        "index": {"type": "integer", "minimum": 1, "maximum": 9007199254740991, "description": "The log index of that WAL record, copied from its `index`."}
+        "stamp_ms": {"type": "integer", "minimum": 0, "maximum": 253402300799999, "description": "That WAL record's time in milliseconds since 1970: its `timestamp` divided by 1000, rounded down. It must be at least the retention period ago."}
+        "hlc": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A copy of that WAL record's `hlc`."}
+        "record_hash": {"type": "string", "description": "The hash of that WAL record: `sha256-` and `H(\"wal\", record)` (docs/reference/hashes.md)."}
+        "decision": {"type": "string", "description": "The `dr_id` of the same transition's Decision Record, from `GET /decisions`."}
+        "state_hash": {"type": "string", "description": "A copy of that WAL record's `state_post_hash`."}
+        "ledger_digest": {"type": "string", "description": "The rolling hash of the project's idempotency keys up to that record: `sha256-` and 64 lower-case hex digits. The leader computes it from `Retention.Removed.LedgerDigest` and the records to remove."}
+        "archived": {"type": "boolean", "description": "Whether the archive has all records up to that one. It must be true if the retention policy has `Archive`."}
+      additionalProperties: false
+      examples: [{"seq": 200, "index": 4211, "stamp_ms": 1767614400000, "hlc": "2026-01-05T12:00:00.000+00:00#0", "record_hash": "sha256-28f6c41da41f2e6de80b6d24b2d04e8609d8b75a3f9a1c7e5a47f1c971c5a9f3", "decision": "sha256-8b19e5a271c5a9f35a47f1c909d8b75aa41f2e6dc63e902be80b6d243f9a1c7e", "state_hash": "sha256-f04d7a38b2d04e863f9a1c7e5a47f1c971c5a9f309d8b75aa41f2e6dc63e902b", "ledger_digest": "sha256-1ce8926fe80b6d24c63e902b71c5a9f33f9a1c7eb2d04e86a41f2e6d09d8b75a", "archived": true}]
+
+    RecordsRemovedStep:
+      description: "Removes the oldest records from the nodes, with their idempotency keys. Checks of the chain now start with the hashes that this step names. It is signed by the role node."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["RECORDS_REMOVED"]}
+        "inputs": {"$ref": "#/components/schemas/RecordsRemovedInputs"}
+
+    ProjectErasedInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    ProjectErasedStep:
+      description: "An admin erases a closed project's state and all its earlier records. Its id stays reserved. Each node then deletes its older copies. It is signed by the role admin."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["PROJECT_ERASED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/ProjectErasedInputs"}, {"type": "null"}]}
+
+    IdentityAddedInputs:
+      description: "Gives a public key, its name, and its roles."
+      type: "object"
+      required: ["principal", "name", "roles"]
+      properties:
+        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of the key, from its owner: `hmmm:pubkey:ed25519:` and 64 hex digits. `IDENTITY_ADDED` replaces an existing identity unless it is revoked, and `ADMIN_AGENT_REGISTERED` needs a new key."}
+        "name": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A name of your choice for the key's owner."}
+        "roles": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 32, "description": "The distinct roles that you grant: `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `proposer:REGION` or `provider:KIND`, but not `policy` with `node` or a provider role. KIND is `*` or a kind of fact (docs/reference/facts.md), and REGION is `*` or a project's region in lower case, except `tasks`, `results` and `retention`. `ADMIN_AGENT_REGISTERED` allows only `agent` and `provider:agent`."}
+        "projects": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The distinct ids of the projects in which you grant the roles, which may include `@cluster`. Empty means all projects."}
+      additionalProperties: false
+      examples: [{"principal": "hmmm:pubkey:ed25519:ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf", "name": "ada", "roles": ["agent"], "projects": ["atlas"]}]
+
+    IdentityAddedStep:
+      description: "An admin registers a public key, with its name and roles. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["IDENTITY_ADDED"]}
+        "inputs": {"$ref": "#/components/schemas/IdentityAddedInputs"}
+
+    IdentityRevokedInputs:
+      description: "Names an identity by its principal."
+      type: "object"
+      required: ["principal"]
+      properties:
+        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal to revoke: a key of `Identities.Entries`."}
+        "reason": {"type": "string", "maxLength": 4096, "description": "Why the key is revoked, as free text. It may be empty."}
+      additionalProperties: false
+      examples: [{"principal": "hmmm:pubkey:ed25519:ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf", "reason": "The machine was retired."}]
+
+    IdentityRevokedStep:
+      description: "An admin revokes a key, with its own agents and its unused invitations. Their facts, claims and votes no longer count. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["IDENTITY_REVOKED"]}
+        "inputs": {"$ref": "#/components/schemas/IdentityRevokedInputs"}
+
+    InvitationIssuedInputs:
+      description: "Describes an invitation, and the rights of the person or machine that joins with it."
+      type: "object"
+      required: ["principal", "name", "roles", "project", "valid_ms"]
+      properties:
+        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of a new key pair that you generate as the invitation: `hmmm:pubkey:ed25519:` and 64 hex digits. Its private key later signs `INVITATION_ACCEPTED`."}
+        "name": {"type": "string", "maxLength": 40, "description": "A name of your choice for the person or machine that joins: 1 to 40 printable ASCII characters without spaces. Only revoked keys and invitations may have it already."}
+        "roles": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 32, "description": "The roles that you grant: `operator`, `registrar` (which may register its own agents), or both."}
+        "project": {"type": "string", "description": "The id of the project in which you grant the roles. It cannot be `@cluster`."}
+        "valid_ms": {"type": "integer", "minimum": 1, "maximum": 2592000000, "description": "How long you want the invitation to be usable, in milliseconds from now."}
+      additionalProperties: false
+      examples: [{"principal": "hmmm:pubkey:ed25519:dfc9425e4f968f7f0c29f0259cf5f9aed6851c2bb4ad8bfb860cfee0ab248292", "name": "grace", "roles": ["operator", "registrar"], "project": "atlas", "valid_ms": 86400000}]
+
+    InvitationIssuedStep:
+      description: "An admin creates an invitation. Whoever has it can register one key, with the given roles in one project. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["INVITATION_ISSUED"]}
+        "inputs": {"$ref": "#/components/schemas/InvitationIssuedInputs"}
+
+    InvitationAcceptedInputs:
+      description: "Gives the public key of the person or machine that joins."
+      type: "object"
+      required: ["principal"]
+      properties:
+        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of a new key that you generate for yourself: `hmmm:pubkey:ed25519:` and 64 hex digits. Sign this proposal with the invitation's key, not with the new one."}
+      additionalProperties: false
+      examples: [{"principal": "hmmm:pubkey:ed25519:0f1d1274943b91415889152e893d80e93275a1fc0b65fd71b4b0dda10ad7d772"}]
+
+    InvitationAcceptedStep:
+      description: "The invited person or machine registers a key of their own, which uses up the invitation. It is signed by the role invitation. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["INVITATION_ACCEPTED"]}
+        "inputs": {"$ref": "#/components/schemas/InvitationAcceptedInputs"}
+
+    AgentRegisteredInputs:
+      description: "Gives an agent's public key and its name."
+      type: "object"
+      required: ["principal", "name"]
+      properties:
+        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of a new key that you generate for the agent: `hmmm:pubkey:ed25519:` and 64 hex digits."}
+        "name": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A name of your choice, in printable ASCII without spaces. A hyphen and the signer's name are appended, and the result may have at most 128 characters."}
+      additionalProperties: false
+      examples: [{"principal": "hmmm:pubkey:ed25519:03a107bff3ce10be1d70dd18e74bc09967e4d6309ba50d5f1ddc8664125531b8", "name": "bo"}]
+
+    AgentRegisteredStep:
+      description: "A key that joined by invitation registers the key of one of its agents, for the same project. It is signed by the role registrar. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["AGENT_REGISTERED"]}
+        "inputs": {"$ref": "#/components/schemas/AgentRegisteredInputs"}
+
+    AdminAgentRegisteredInputs:
+      description: "Gives a public key, its name, and its roles."
+      type: "object"
+      required: ["principal", "name", "roles"]
+      properties:
+        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of the key, from its owner: `hmmm:pubkey:ed25519:` and 64 hex digits. `IDENTITY_ADDED` replaces an existing identity unless it is revoked, and `ADMIN_AGENT_REGISTERED` needs a new key."}
+        "name": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A name of your choice for the key's owner."}
+        "roles": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 32, "description": "The distinct roles that you grant: `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `proposer:REGION` or `provider:KIND`, but not `policy` with `node` or a provider role. KIND is `*` or a kind of fact (docs/reference/facts.md), and REGION is `*` or a project's region in lower case, except `tasks`, `results` and `retention`. `ADMIN_AGENT_REGISTERED` allows only `agent` and `provider:agent`."}
+        "projects": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The distinct ids of the projects in which you grant the roles, which may include `@cluster`. Empty means all projects."}
+      additionalProperties: false
+      examples: [{"principal": "hmmm:pubkey:ed25519:ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf", "name": "ada", "roles": ["agent"], "projects": ["atlas"]}]
+
+    AdminAgentRegisteredStep:
+      description: "An admin registers the key of an agent on their own machine, which is revoked together with the admin's key. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ADMIN_AGENT_REGISTERED"]}
+        "inputs": {"$ref": "#/components/schemas/AdminAgentRegisteredInputs"}
+
+    FlagSetInputs:
+      description: "Gives a flag its new value."
+      type: "object"
+      required: ["name", "value"]
+      properties:
+        "name": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The flag: `route.council`, `route.ingestion`, `route.execution` or `bypass`."}
+        "value": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The value that you choose: `legacy`, `shadow` or `swoosh` for a route, and `on` or `off` for `bypass`."}
+        "expires_ms": {"type": "integer", "minimum": 0, "maximum": 253402300799999, "description": "When you want the value to expire, in milliseconds since 1970. It must be in the future to turn `bypass` on, and otherwise 0, which means never."}
+      additionalProperties: false
+      examples: [{"name": "route.council", "value": "shadow"}]
+
+    FlagSetStep:
+      description: "An admin sets a flag of the rollout from WHOOSH (a route or the bypass). All nodes apply it at the same log entry. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["FLAG_SET"]}
+        "inputs": {"$ref": "#/components/schemas/FlagSetInputs"}
+
+    ClockAcceptedInputs:
+      description: "Accepts the nodes' clocks for a while, although the log's time is ahead of them."
+      type: "object"
+      required: ["until_ms"]
+      properties:
+        "until_ms": {"type": "integer", "minimum": 0, "maximum": 253402300799999, "description": "When you want real time to have caught up with the log's time, in milliseconds since 1970. It must be later than the log's current time, and the clocks are accepted until then."}
+      additionalProperties: false
+      examples: [{"until_ms": 1767621600000}]
+
+    ClockAcceptedStep:
+      description: "An admin accepts that all clocks were ahead. The log's time then runs slower until real time has caught up. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["CLOCK_ACCEPTED"]}
+        "inputs": {"$ref": "#/components/schemas/ClockAcceptedInputs"}
+
+    SettingSetInputs:
+      description: "Gives a setting its new value (docs/reference/settings.md)."
+      type: "object"
+      required: ["name", "value"]
+      properties:
+        "name": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The name of a setting from docs/reference/settings.md, such as `max_skew_ms`."}
+        "value": {"description": "The value that you choose, with the JSON type and in the range that docs/reference/settings.md gives. To reset a setting, send its default."}
+      additionalProperties: false
+      examples: [{"name": "max_skew_ms", "value": 1000}]
+
+    SettingSetStep:
+      description: "An admin changes a setting of the whole cluster. All nodes apply it at the same log entry. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["SETTING_SET"]}
+        "inputs": {"$ref": "#/components/schemas/SettingSetInputs"}
+
+    ClusterRetentionSetInputs:
+      description: "Gives the retention period, for which records stay on the nodes."
+      type: "object"
+      properties:
+        "period_ms": {"type": "integer", "minimum": 0, "maximum": 3162240000000, "description": "How long you want records, idempotency keys and finished tasks to stay, in milliseconds. 0 means forever, and any other value must be at least 1000."}
+        "archive": {"type": "boolean", "description": "Whether you want records and tasks removed only after they are archived."}
+        "allow_short": {"type": "boolean", "description": "It must be true for a period under a day. A request that is retried after the period is applied again."}
+      additionalProperties: false
+      examples: [{"period_ms": 7776000000}]
+
+    ClusterRetentionSetStep:
+      description: "An admin sets the retention period of all projects that have none of their own. The records of the cluster itself always stay. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["CLUSTER_RETENTION_SET"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/ClusterRetentionSetInputs"}, {"type": "null"}]}
+
+    TimeGapInput:
+      description: "Names a span of the log's time that no leader has observed, by its start and its end."
+      type: "object"
+      required: ["start_ms", "end_ms"]
+      properties:
+        "start_ms": {"type": "integer", "minimum": 0, "maximum": 253402300799999, "description": "The start of the span, in milliseconds since 1970. Copy it from `time_gaps` in `GET /health`."}
+        "end_ms": {"type": "integer", "minimum": 0, "maximum": 253402300799999, "description": "The end of the span, in milliseconds since 1970. Copy it from the same item of `time_gaps`."}
+      additionalProperties: false
+
+    TimeGapsAcceptedInputs:
+      description: "Lists spans of the log's time that no leader has observed."
+      type: "object"
+      required: ["gaps"]
+      properties:
+        "gaps": {"type": "array", "items": {"$ref": "#/components/schemas/TimeGapInput"}, "minItems": 1, "maxItems": 32, "description": "The spans to accept, exactly as `time_gaps` in `GET /health` has them. The leader refuses any others."}
+      additionalProperties: false
+      examples: [{"gaps": [{"start_ms": 1767009600000, "end_ms": 1767614400000}]}]
+
+    TimeGapsAcceptedStep:
+      description: "An admin confirms that time has really passed while no leader ran. It then counts toward the age of records. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TIME_GAPS_ACCEPTED"]}
+        "inputs": {"$ref": "#/components/schemas/TimeGapsAcceptedInputs"}
+
+    MemberRejoinedInputs:
+      description: "Names a node that has lost its store, and its new store."
+      type: "object"
+      required: ["node", "incarnation"]
+      properties:
+        "node": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The name of the node: a key of `Members.Nodes`."}
+        "incarnation": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The id of the new store. Copy `incarnation` from the node's item of `consensus.peers` in another member's `GET /health`, where `rejoining` is true."}
+      additionalProperties: false
+      examples: [{"node": "node-2", "incarnation": "8c1f5e7a20d94b36"}]
+
+    MemberRejoinedStep:
+      description: "Accepts a node back into the cluster with a new store, after its disk was replaced or wiped. It is signed by the role admin or node. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["MEMBER_REJOINED"]}
+        "inputs": {"$ref": "#/components/schemas/MemberRejoinedInputs"}
+
+    JoiningNodeInput:
+      description: "Gives the address at which the other nodes reach a node that joins the cluster, and the key that the new node signs with."
+      type: "object"
+      required: ["host", "port", "principal"]
+      properties:
+        "host": {"type": "string", "description": "The host name or IP address at which the other nodes reach the new node, without brackets or port."}
+        "port": {"type": "integer", "minimum": 1, "maximum": 65535, "description": "The new node's peer port, not its HTTP port."}
+        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of the key that the new node signs with: `hmmm:pubkey:ed25519:` and 64 hex digits. It must not be registered yet."}
+      additionalProperties: false
+
+    MemberChangeBegunInputs:
+      description: "Lists all nodes that will be members after the change."
+      type: "object"
+      required: ["members", "adding"]
+      properties:
+        "members": {"type": "array", "items": {"type": "string"}, "maxItems": 1000, "description": "1, 3 or 5 distinct node names: the keys of `Members.Nodes` that stay, and the names of the new nodes. A name in `Members.Retired` is refused."}
+        "adding": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/JoiningNodeInput"}, "maxProperties": 1000, "description": "Maps exactly the names in `members` that are not members yet to their addresses and keys. Send `{}` if you only remove nodes."}
+      additionalProperties: false
+      examples: [{"members": ["node-1", "node-2", "node-4"], "adding": {"node-4": {"host": "node-4.example.com", "port": 7101, "principal": "hmmm:pubkey:ed25519:278117fc144c72340f67d0f2316e8386ceffbf2b2428c9c51fef7c597f1d426e"}}}]
+
+    MemberChangeBegunStep:
+      description: "An admin names the next set of members. Its new nodes begin to catch up, without a vote. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["MEMBER_CHANGE_BEGUN"]}
+        "inputs": {"$ref": "#/components/schemas/MemberChangeBegunInputs"}
+
+    MemberChangeCancelledInputs:
+      description: "Names a change of the cluster's members by the log index at which the change began."
+      type: "object"
+      required: ["begun_at"]
+      properties:
+        "begun_at": {"type": "integer", "minimum": 0, "maximum": 9007199254740991, "description": "The log index at which the change began. Copy it from `Members.Change.BegunAt`."}
+      additionalProperties: false
+      examples: [{"begun_at": 5120}]
+
+    MemberChangeCancelledStep:
+      description: "An admin cancels a change of members that is not sealed. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["MEMBER_CHANGE_CANCELLED"]}
+        "inputs": {"$ref": "#/components/schemas/MemberChangeCancelledInputs"}
+
+    ReadyMemberInput:
+      description: "Describes a node that is ready for a change of the cluster's members."
+      type: "object"
+      required: ["incarnation", "principal"]
+      properties:
+        "incarnation": {"type": "string", "description": "The id of the node's store. Copy it from `member_change.ready` in `GET /members`."}
+        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal that the node signs with. Copy it from `member_change.ready` in `GET /members`."}
+      additionalProperties: false
+
+    MemberChangeSealedInputs:
+      description: "Names the change of members to seal, and describes each of the next members as `GET /members` shows it. The seal puts the next members in force."
+      type: "object"
+      required: ["begun_at", "ready"]
+      properties:
+        "begun_at": {"type": "integer", "minimum": 0, "maximum": 9007199254740991, "description": "The log index at which the change began. Copy it from `Members.Change.BegunAt`."}
+        "ready": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/ReadyMemberInput"}, "maxProperties": 1000, "description": "Maps each name in `Members.Change.Members` to that node's store and key. Copy `member_change.ready` from the leader's `GET /members`."}
+      additionalProperties: false
+      examples: [{"begun_at": 5120, "ready": {"node-1": {"incarnation": "3a6d90c4f17b2e58", "principal": "hmmm:pubkey:ed25519:d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"}, "node-2": {"incarnation": "8c1f5e7a20d94b36", "principal": "hmmm:pubkey:ed25519:3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c"}, "node-4": {"incarnation": "d42b7f09a5c8e163", "principal": "hmmm:pubkey:ed25519:278117fc144c72340f67d0f2316e8386ceffbf2b2428c9c51fef7c597f1d426e"}}}]
+
+    MemberChangeSealedStep:
+      description: "The last step of the old members. The next members take over, new nodes' keys are registered, and removed nodes' keys are revoked. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["MEMBER_CHANGE_SEALED"]}
+        "inputs": {"$ref": "#/components/schemas/MemberChangeSealedInputs"}
+
+    MemberChangeFinishedInputs:
+      description: "Names a change of the cluster's members by the log index at which the change began."
+      type: "object"
+      required: ["begun_at"]
+      properties:
+        "begun_at": {"type": "integer", "minimum": 0, "maximum": 9007199254740991, "description": "The log index at which the change began. Copy it from `Members.Change.BegunAt`."}
+      additionalProperties: false
+      examples: [{"begun_at": 5120}]
+
+    MemberChangeFinishedStep:
+      description: "The new members record that they have taken over. Removed nodes may be stopped. It is signed by the role admin or node. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["MEMBER_CHANGE_FINISHED"]}
+        "inputs": {"$ref": "#/components/schemas/MemberChangeFinishedInputs"}
+
+    ChartActivatedInputs:
+      description: "Names the new statechart, and the nodes that have reported that they have it."
+      type: "object"
+      required: ["chart_hash", "version", "supported_by"]
+      properties:
+        "chart_hash": {"type": "string", "description": "The hash of the statechart to activate, from `charts` in `GET /health`. It must differ from `Chart.ChartHash`."}
+        "version": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The `version` that this statechart declares, as a string, such as `9`."}
+        "supported_by": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 128}, "maxItems": 1000, "description": "The names of the nodes whose `GET /health` lists the hash in `charts`. It must include every key of `Members.Nodes`."}
+      additionalProperties: false
+      examples: [{"chart_hash": "sha256-b2d04e86e80b6d24c63e902ba41f2e6d3f9a1c7e71c5a9f35a47f1c909d8b75a", "version": "9", "supported_by": ["node-1", "node-2", "node-3"]}]
+
+    ChartActivatedStep:
+      description: "An admin switches the cluster to another version of the statechart, which applies from the next log entry on. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["CHART_ACTIVATED"]}
+        "inputs": {"$ref": "#/components/schemas/ChartActivatedInputs"}
+
+    LedgerPrunedInputs:
+      description: "Makes a project forget its oldest idempotency keys."
+      type: "object"
+      required: ["project", "before_index"]
+      properties:
+        "project": {"type": "string", "description": "The id of the project whose idempotency keys you want forgotten."}
+        "before_index": {"type": "integer", "minimum": 0, "maximum": 9007199254740991, "description": "A log index of your choice, above `Ledgers.Horizons[project]` (0 if missing) and not past the log's end; keys applied before it are forgotten. It may be large, since each restore skips a billion indexes."}
+      additionalProperties: false
+      examples: [{"project": "atlas", "before_index": 4000}]
+
+    LedgerPrunedStep:
+      description: "An admin makes a project forget its oldest idempotency keys. A retry with one of them no longer gets its earlier result. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["LEDGER_PRUNED"]}
+        "inputs": {"$ref": "#/components/schemas/LedgerPrunedInputs"}
+
+    RolloutHaltedInputs:
+      description: "Reports a stop sign, which is a measurement that halts the rollout of SWOOSH: its name, its value, and where it was measured."
+      type: "object"
+      required: ["sign", "value", "source"]
+      properties:
+        "sign": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The name of the stop condition, usually a key of `Rollout.Plan.stop`. Any name is accepted."}
+        "value": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The value that you measured, as a string."}
+        "source": {"type": "string", "minLength": 1, "maxLength": 512, "description": "What or where you measured, as free text, such as `failed_percent`."}
+      additionalProperties: false
+      examples: [{"sign": "latency", "value": "1450", "source": "p99_ms"}]
+
+    RolloutHaltedStep:
+      description: "Halts the rollout from WHOOSH, because one of its stop conditions was met. It never resumes by itself. It is signed by the role admin or node. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ROLLOUT_HALTED"]}
+        "inputs": {"$ref": "#/components/schemas/RolloutHaltedInputs"}
+
+    RolloutStopLimitInput:
+      description: "Defines one measurement that can halt the rollout of SWOOSH."
+      type: "object"
+      required: ["source", "limit"]
+      properties:
+        "source": {"type": "string", "minLength": 1, "maxLength": 128, "description": "What is measured: `differing_parts`, `failed_percent`, `p99_ms` or `quarantined_projects`. Any other word is accepted, but halts the rollout."}
+        "limit": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The highest value that you allow, as a count, a percentage or milliseconds, depending on `source`. A value above it halts the rollout."}
+      additionalProperties: false
+
+    RolloutPlannedInputs:
+      description: "Says when a part of WHOOSH's routes may be switched to SWOOSH, and which measurements halt that rollout."
+      type: "object"
+      required: ["number", "clean_seconds", "events", "period_seconds", "stop"]
+      properties:
+        "number": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "A number of your choice for the plan. It must be higher than `Rollout.Plan.number`, if there is one."}
+        "clean_seconds": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "How many seconds without a difference from WHOOSH you require before a part is switched. Time before this plan does not count."}
+        "events": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "How many compared requests you require before a part is switched."}
+        "period_seconds": {"type": "integer", "minimum": 1, "maximum": 2147483647, "description": "Over how many seconds you want errors and latency measured. A part can be switched only if it has had a request within two such periods."}
+        "stop": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/RolloutStopLimitInput"}, "maxProperties": 32, "description": "Maps a name of your choice for each stop condition (a stop sign) to its measurement and limit. It may be empty."}
+      additionalProperties: false
+      examples: [{"number": 1, "clean_seconds": 604800, "events": 1000, "period_seconds": 300, "stop": {"difference": {"source": "differing_parts", "limit": 0}, "latency": {"source": "p99_ms", "limit": 1000}}}]
+
+    RolloutPlannedStep:
+      description: "An admin sets the plan of the rollout, which says when parts may be switched and what halts it. Only a new plan ends a halt. It is signed by the role admin. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["ROLLOUT_PLANNED"]}
+        "inputs": {"$ref": "#/components/schemas/RolloutPlannedInputs"}
+
+    Step:
+      description: "A transition with its inputs"
+      oneOf:
+        - {"$ref": "#/components/schemas/ProjectCreatedStep"}
+        - {"$ref": "#/components/schemas/ProjectClosedStep"}
+        - {"$ref": "#/components/schemas/BootConfiguredStep"}
+        - {"$ref": "#/components/schemas/BootLicenseGrantedStep"}
+        - {"$ref": "#/components/schemas/BootLicenseFailedStep"}
+        - {"$ref": "#/components/schemas/LicenseRenewedStep"}
+        - {"$ref": "#/components/schemas/LicenseGraceStep"}
+        - {"$ref": "#/components/schemas/LicenseExpiredStep"}
+        - {"$ref": "#/components/schemas/IngestionSourcesResolvedStep"}
+        - {"$ref": "#/components/schemas/IngestionFetchedStep"}
+        - {"$ref": "#/components/schemas/IngestionValidatedStep"}
+        - {"$ref": "#/components/schemas/IngestionRejectedStep"}
+        - {"$ref": "#/components/schemas/IngestionIndexedStep"}
+        - {"$ref": "#/components/schemas/IngestionFailedStep"}
+        - {"$ref": "#/components/schemas/IngestionReindexRequestedStep"}
+        - {"$ref": "#/components/schemas/IngestionIndexRolledBackStep"}
+        - {"$ref": "#/components/schemas/CouncilProfilesLoadedStep"}
+        - {"$ref": "#/components/schemas/CouncilRoleClaimedStep"}
+        - {"$ref": "#/components/schemas/CouncilRoleReleasedStep"}
+        - {"$ref": "#/components/schemas/CouncilQuorumCertStep"}
+        - {"$ref": "#/components/schemas/CouncilToolingSyncedStep"}
+        - {"$ref": "#/components/schemas/CouncilMemberEjectedStep"}
+        - {"$ref": "#/components/schemas/CouncilReelectionCalledStep"}
+        - {"$ref": "#/components/schemas/CouncilBoardSetStep"}
+        - {"$ref": "#/components/schemas/CouncilSeatClaimedStep"}
+        - {"$ref": "#/components/schemas/EnvironmentCapacityAllocatedStep"}
+        - {"$ref": "#/components/schemas/EnvironmentEffectRequestedStep"}
+        - {"$ref": "#/components/schemas/EnvironmentEffectConfirmedStep"}
+        - {"$ref": "#/components/schemas/EnvironmentEffectRevertRequestedStep"}
+        - {"$ref": "#/components/schemas/EnvironmentEffectRevertedStep"}
+        - {"$ref": "#/components/schemas/EnvironmentProvisionedStep"}
+        - {"$ref": "#/components/schemas/EnvironmentHealthyStep"}
+        - {"$ref": "#/components/schemas/EnvironmentTrialRecordedStep"}
+        - {"$ref": "#/components/schemas/EnvironmentDegradedStep"}
+        - {"$ref": "#/components/schemas/EnvironmentDeprovisionedStep"}
+        - {"$ref": "#/components/schemas/ExecutionBegunStep"}
+        - {"$ref": "#/components/schemas/ExecutionPlanLockedStep"}
+        - {"$ref": "#/components/schemas/ExecutionPlanChangedStep"}
+        - {"$ref": "#/components/schemas/ExecutionTaskClaimedStep"}
+        - {"$ref": "#/components/schemas/ExecutionTaskCompletedStep"}
+        - {"$ref": "#/components/schemas/ExecutionTaskCompletedLateStep"}
+        - {"$ref": "#/components/schemas/ExecutionTaskReleasedStep"}
+        - {"$ref": "#/components/schemas/ExecutionReviewOpenedStep"}
+        - {"$ref": "#/components/schemas/ExecutionApprovalRecordedStep"}
+        - {"$ref": "#/components/schemas/ExecutionReviewRejectedStep"}
+        - {"$ref": "#/components/schemas/ExecutionApprovedStep"}
+        - {"$ref": "#/components/schemas/ExecutionSubmittedStep"}
+        - {"$ref": "#/components/schemas/ExecutionSubmissionReceivedStep"}
+        - {"$ref": "#/components/schemas/ExecutionSubmissionForwardedStep"}
+        - {"$ref": "#/components/schemas/ExecutionNextWindowStep"}
+        - {"$ref": "#/components/schemas/CyclePlanLockedStep"}
+        - {"$ref": "#/components/schemas/CycleReviewOpenedStep"}
+        - {"$ref": "#/components/schemas/CycleWorkAcceptedStep"}
+        - {"$ref": "#/components/schemas/CycleSubmittedStep"}
+        - {"$ref": "#/components/schemas/CycleEndedStep"}
+        - {"$ref": "#/components/schemas/CycleInterruptedStep"}
+        - {"$ref": "#/components/schemas/ResultsRemovedStep"}
+        - {"$ref": "#/components/schemas/TasksAddedStep"}
+        - {"$ref": "#/components/schemas/TaskEditedStep"}
+        - {"$ref": "#/components/schemas/TasksRevisedStep"}
+        - {"$ref": "#/components/schemas/TasksConfiguredStep"}
+        - {"$ref": "#/components/schemas/TaskBranchesSetStep"}
+        - {"$ref": "#/components/schemas/TaskRulesChangedStep"}
+        - {"$ref": "#/components/schemas/TaskClaimedStep"}
+        - {"$ref": "#/components/schemas/TaskRenewedStep"}
+        - {"$ref": "#/components/schemas/TaskSentBackStep"}
+        - {"$ref": "#/components/schemas/TaskDoneStep"}
+        - {"$ref": "#/components/schemas/TaskDoneLateStep"}
+        - {"$ref": "#/components/schemas/TaskReturnedStep"}
+        - {"$ref": "#/components/schemas/TaskAttemptRecordedStep"}
+        - {"$ref": "#/components/schemas/TaskAnsweredStep"}
+        - {"$ref": "#/components/schemas/TaskJudgedStep"}
+        - {"$ref": "#/components/schemas/TaskPushAllowedStep"}
+        - {"$ref": "#/components/schemas/TaskPushedStep"}
+        - {"$ref": "#/components/schemas/TaskPushFailedStep"}
+        - {"$ref": "#/components/schemas/TaskDelayedStep"}
+        - {"$ref": "#/components/schemas/TaskMergedStep"}
+        - {"$ref": "#/components/schemas/TaskReopenedStep"}
+        - {"$ref": "#/components/schemas/TaskDroppedStep"}
+        - {"$ref": "#/components/schemas/TaskStoppedStep"}
+        - {"$ref": "#/components/schemas/TaskMessagedStep"}
+        - {"$ref": "#/components/schemas/TaskRequestMadeStep"}
+        - {"$ref": "#/components/schemas/TaskRequestAnsweredStep"}
+        - {"$ref": "#/components/schemas/BudgetsSetStep"}
+        - {"$ref": "#/components/schemas/AgentsPausedStep"}
+        - {"$ref": "#/components/schemas/AgentsResumedStep"}
+        - {"$ref": "#/components/schemas/AgentsPresentStep"}
+        - {"$ref": "#/components/schemas/CheckStartedStep"}
+        - {"$ref": "#/components/schemas/CheckFinishedStep"}
+        - {"$ref": "#/components/schemas/TargetMovedStep"}
+        - {"$ref": "#/components/schemas/TargetResetStep"}
+        - {"$ref": "#/components/schemas/BaseFollowedStep"}
+        - {"$ref": "#/components/schemas/WorkLocatedStep"}
+        - {"$ref": "#/components/schemas/TargetRebuildRequestedStep"}
+        - {"$ref": "#/components/schemas/TargetRebuiltStep"}
+        - {"$ref": "#/components/schemas/MergeWarningRaisedStep"}
+        - {"$ref": "#/components/schemas/MergeWarningClearedStep"}
+        - {"$ref": "#/components/schemas/TaskDeliverySetStep"}
+        - {"$ref": "#/components/schemas/TaskDeliveredStep"}
+        - {"$ref": "#/components/schemas/TaskChangesRequestedStep"}
+        - {"$ref": "#/components/schemas/TaskDeclinedStep"}
+        - {"$ref": "#/components/schemas/TaskMergedAtForgeStep"}
+        - {"$ref": "#/components/schemas/TaskMergeMissedStep"}
+        - {"$ref": "#/components/schemas/TaskSteeredStep"}
+        - {"$ref": "#/components/schemas/BriefAddedStep"}
+        - {"$ref": "#/components/schemas/BriefRevisedStep"}
+        - {"$ref": "#/components/schemas/BriefPlannedStep"}
+        - {"$ref": "#/components/schemas/BriefVerifiedStep"}
+        - {"$ref": "#/components/schemas/BriefCriterionUnmetStep"}
+        - {"$ref": "#/components/schemas/TasksRemovedStep"}
+        - {"$ref": "#/components/schemas/ExecutionQuorumLostStep"}
+        - {"$ref": "#/components/schemas/ControlRecoveredStep"}
+        - {"$ref": "#/components/schemas/ControlPausedStep"}
+        - {"$ref": "#/components/schemas/ControlResumedStep"}
+        - {"$ref": "#/components/schemas/PolicyBreachedStep"}
+        - {"$ref": "#/components/schemas/PolicyFindingsAddedStep"}
+        - {"$ref": "#/components/schemas/PolicyFindingsApprovedStep"}
+        - {"$ref": "#/components/schemas/PolicyQuarantineReleasedStep"}
+        - {"$ref": "#/components/schemas/PolicyUpdatedStep"}
+        - {"$ref": "#/components/schemas/PolicyBlockConfirmedStep"}
+        - {"$ref": "#/components/schemas/RetentionSetStep"}
+        - {"$ref": "#/components/schemas/RecordsRemovedStep"}
+        - {"$ref": "#/components/schemas/ProjectErasedStep"}
+        - {"$ref": "#/components/schemas/IdentityAddedStep"}
+        - {"$ref": "#/components/schemas/IdentityRevokedStep"}
+        - {"$ref": "#/components/schemas/InvitationIssuedStep"}
+        - {"$ref": "#/components/schemas/InvitationAcceptedStep"}
+        - {"$ref": "#/components/schemas/AgentRegisteredStep"}
+        - {"$ref": "#/components/schemas/AdminAgentRegisteredStep"}
+        - {"$ref": "#/components/schemas/FlagSetStep"}
+        - {"$ref": "#/components/schemas/ClockAcceptedStep"}
+        - {"$ref": "#/components/schemas/SettingSetStep"}
+        - {"$ref": "#/components/schemas/ClusterRetentionSetStep"}
+        - {"$ref": "#/components/schemas/TimeGapsAcceptedStep"}
+        - {"$ref": "#/components/schemas/MemberRejoinedStep"}
+        - {"$ref": "#/components/schemas/MemberChangeBegunStep"}
+        - {"$ref": "#/components/schemas/MemberChangeCancelledStep"}
+        - {"$ref": "#/components/schemas/MemberChangeSealedStep"}
+        - {"$ref": "#/components/schemas/MemberChangeFinishedStep"}
+        - {"$ref": "#/components/schemas/ChartActivatedStep"}
+        - {"$ref": "#/components/schemas/LedgerPrunedStep"}
+        - {"$ref": "#/components/schemas/RolloutHaltedStep"}
+        - {"$ref": "#/components/schemas/RolloutPlannedStep"}
+
+    CouncilRoleDescriptionState:
+      description: "Describes a role to the agents to whom it is offered. No rule reads it."
+      type: "object"
+      required: ["Role", "DisplayName", "Description", "Skills"]
+      properties:
+        "Role": {"type": "string", "description": "The name of the role, as claims give it."}
+        "DisplayName": {"type": "string", "description": "The role's name for people, or empty."}
+        "Description": {"type": "string", "description": "What the member in this role does, or empty."}
+        "Skills": {"type": "array", "items": {"type": "string"}, "description": "The skills that the role asks for, in any words."}
+
+    FormationState:
+      description: "Says that the cluster forms the council by itself."
+      type: "object"
+      required: ["OptionalRoles", "UntilMs"]
+      properties:
+        "OptionalRoles": {"type": "array", "items": {"type": "string"}, "description": "The names of further roles that may be claimed, but may also stay open."}
+        "UntilMs": {"type": "integer", "description": "When the cluster stops asking, in ms since 1970, or 0 for never."}
+        "ProjectName": {"type": "string", "description": "A name for the project that is passed on to the agents. Missing if none was given."}
+        "Descriptions": {"type": "array", "items": {"$ref": "#/components/schemas/CouncilRoleDescriptionState"}, "description": "Descriptions of the roles that are passed on to the agents. Missing if none were given."}
+
+    MetaState:
+      description: "Records the project's purpose and its statechart, as they were at PROJECT_CREATED."
+      type: "object"
+      required: ["Phase", "Version", "SchemaHash", "ChartHash", "ProjectID", "CreatedHLC", "Brief", "Repository", "PlannedRoles", "Formation"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["ABSENT", "CREATED"]}
+        "Version": {"type": "string", "description": "The version of the statechart under which the project was created, such as `9`. No upgrade changes it."}
+        "SchemaHash": {"type": "string", "description": "The hash of the state's shape (`sha256-` and 64 hex digits). Fields added after the first release do not count."}
+        "ChartHash": {"type": "string", "description": "The hash of the statechart under which the project was created. The active one, which BOOT_CONFIGURED needs, is `Chart.ChartHash` of `@cluster`."}
+        "ProjectID": {"type": "string", "description": "The id of the project, which proposals send as `project`."}
+        "CreatedHLC": {"type": "string", "description": "The HLC of the project's creation, such as `2026-01-05T12:00:00.000+00:00#0`."}
+        "Brief": {"type": "string", "description": "What the project is for, as free text."}
+        "Repository": {"type": "string", "description": "The address of the project's repository, or empty."}
+        "PlannedRoles": {"type": "array", "items": {"type": "string"}, "description": "The council roles that the project was created with. Those in force are `Council.PlannedRoles`."}
+        "Formation": {"anyOf": [{"$ref": "#/components/schemas/FormationState"}, {"type": "null"}], "description": "Set if the cluster was asked to form the council by itself, or null. The one in force is `Council.Formation`."}
+
+    LifecycleState:
+      description: "Records which stage the project as a whole is in, and why and by whom it was closed."
+      type: "object"
+      required: ["Phase", "Reason", "ClosedBy"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["BOOT", "PROJECT_LIFECYCLE", "EXECUTION", "TERMINATED"]}
+        "Reason": {"type": "string", "description": "The `reason` of the transition that ended the project. Empty before that, and after PROJECT_ERASED."}
+        "ClosedBy": {"type": "string", "description": "The principal that ended the project. Empty before that, and after PROJECT_ERASED."}
+
+    BootState:
+      description: "Records the license check at a project's start."
+      type: "object"
+      required: ["Phase", "Licensed", "LicenseExpiry", "NodeID", "FactDigest"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["UNINITIALIZED", "LICENSE_CHECK", "LICENSED"]}
+        "Licensed": {"type": "boolean", "description": "True from BOOT_LICENSE_GRANTED on, even if the license ends later. `License.Phase` has the current state."}
+        "LicenseExpiry": {"type": "string", "description": "The end of the license that was granted at the start, as an RFC 3339 time, or empty. No renewal changes it."}
+        "NodeID": {"type": "string", "description": "The id of the cluster, not of a node, so it is the same on every node. Empty until BOOT_CONFIGURED."}
+        "FactDigest": {"type": "string", "description": "The digest of the license fact that BOOT_LICENSE_GRANTED used (`sha256-` and 64 hex digits), or empty."}
+
+    ContentVersionState:
+      description: "Identifies one indexed version of a project's content by its number and its hash."
+      type: "object"
+      required: ["Version", "ContentHash"]
+      properties:
+        "Version": {"type": "integer", "description": "The number of the version, from 1."}
+        "ContentHash": {"type": "string", "description": "`sha256-` and 64 lower-case hex digits (docs/reference/hashes.md#content-hash)."}
+        "SourceSet": {"type": "array", "items": {"type": "string"}, "description": "The sources of this version. It is missing if the version was replaced before statechart 9."}
+
+    IngestionState:
+      description: "Holds the versions of the project's content."
+      type: "object"
+      required: ["Phase", "SourceSet", "ContentHash", "ContentVersion", "LatestVersion", "Candidate", "Previous", "Validation", "LastError"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["DISCOVER", "FETCH", "VALIDATE", "INDEX", "READY"]}
+        "SourceSet": {"type": "array", "items": {"type": "string"}, "description": "The addresses of the content's sources, sorted and distinct, from INGESTION_SOURCES_RESOLVED or INGESTION_REINDEX_REQUESTED."}
+        "ContentHash": {"type": "string", "description": "The hash of the pinned version (docs/reference/hashes.md#content-hash), or empty until INGESTION_INDEXED. Send it as `content_hash` in COUNCIL_TOOLING_SYNCED, ENVIRONMENT_HEALTHY, EXECUTION_BEGUN, and to lock a plan."}
+        "ContentVersion": {"type": "integer", "description": "The number of the pinned version, from 1, or 0 if there is none. A rollback can lower it."}
+        "LatestVersion": {"type": "integer", "description": "The highest version number so far. A rollback does not lower it, so no number is used twice."}
+        "Candidate": {"type": "string", "description": "The content hash from INGESTION_FETCHED, to send as `content_hash` in INGESTION_INDEXED. Empty outside the phases VALIDATE and INDEX."}
+        "Previous": {"type": "array", "items": {"$ref": "#/components/schemas/ContentVersionState"}, "description": "Up to 32 earlier versions, newest last. In READY, INGESTION_INDEX_ROLLED_BACK pins the last of them."}
+        "Validation": {"type": "object", "additionalProperties": {"type": "string"}, "description": "The `outcomes` of INGESTION_VALIDATED, which are any words, by the name of the check. A new fetch empties it."}
+        "LastError": {"type": "string", "description": "The `reason` of the latest failure or rollback. It is emptied when ingestion begins again."}
+        "PinnedSourceSet": {"type": "array", "items": {"type": "string"}, "description": "The sources of the pinned version, while `SourceSet` has those of the next one."}
+        "RolledBackSources": {"type": "array", "items": {"type": "string"}, "description": "The sources that were rolled back since a version was last indexed. The helper does not ingest them again."}
+
+    ClaimState:
+      description: "Records an agent's claim to a council role."
+      type: "object"
+      required: ["Agent", "Principal"]
+      properties:
+        "Agent": {"type": "string", "description": "The name that the agent gives itself."}
+        "Principal": {"type": "string", "description": "The principal that signed the claim, or the caller on whose behalf a node signed, such as `whoosh:<id>`."}
+
+    MemberState:
+      description: "Identifies one member of the certified council, and its role."
+      type: "object"
+      required: ["Role", "Agent", "Principal"]
+      properties:
+        "Role": {"type": "string", "description": "The name of the council role."}
+        "Agent": {"type": "string", "description": "The name that the agent gave itself in its claim."}
+        "Principal": {"type": "string", "description": "The agent's principal, or `whoosh:<id>` for an agent without a key."}
+
+    CertifiedVoteState:
+      description: "Holds one elector's signature in a quorum certificate."
+      type: "object"
+      required: ["Elector", "Signature"]
+      properties:
+        "Elector": {"type": "string", "description": "The elector's principal."}
+        "Signature": {"type": "string", "description": "The Ed25519 signature of the vote as it was sent, in base64url (docs/reference/signatures.md#the-format-of-a-vote)."}
+
+    CertificateState:
+      description: "Holds the quorum certificate with which the council was elected."
+      type: "object"
+      required: ["Election", "MemberSetHash", "Threshold", "Votes"]
+      properties:
+        "Election": {"type": "integer", "description": "The number of the election that the votes are for."}
+        "MemberSetHash": {"type": "string", "description": "The hash of the members that the electors have voted for. It equals `Council.MemberSetHash`."}
+        "Threshold": {"type": "integer", "description": "How many votes were needed."}
+        "Votes": {"type": "array", "items": {"$ref": "#/components/schemas/CertifiedVoteState"}, "description": "The votes that counted, sorted by elector. Each is a vote for `approve`."}
+
+    BoardRuleState:
+      description: "Says that a council works on the task board."
+      type: "object"
+      required: ["BriefOwner", "WorkMs", "ReviewMs"]
+      properties:
+        "BriefOwner": {"type": "string", "description": "The role whose member plans the goals. If it is empty or not a required role, the council's first role does."}
+        "WorkMs": {"type": "integer", "description": "After how many milliseconds the phase WORK may end although tasks are left."}
+        "ReviewMs": {"type": "integer", "description": "After how many milliseconds REVIEW and REVERB may each end although tasks are left."}
+
+    CouncilState:
+      description: "Holds the roles, claims and members of a project's council."
+      type: "object"
+      required: ["Phase", "PlannedRoles", "Electorate", "Threshold", "Election", "Claims", "Releases", "Members", "MemberSetHash", "Certificate", "ToolPins", "Basis", "Formation"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["PLAN_ROLES", "ELECT", "TOOLING_SYNC", "READY"]}
+        "PlannedRoles": {"type": "array", "items": {"type": "string"}, "description": "The roles that must all be claimed before the council is certified, from COUNCIL_PROFILES_LOADED."}
+        "Electorate": {"type": "array", "items": {"type": "string"}, "description": "The principals that may vote, sorted, from COUNCIL_PROFILES_LOADED."}
+        "Threshold": {"type": "integer", "description": "How many votes decide, or 0 before the first election. Send it as `threshold` in COUNCIL_QUORUM_CERT."}
+        "Election": {"type": "integer", "description": "The number of the latest election, or 0 before the first. Votes, and inputs with votes, name it as `election`."}
+        "Claims": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/ClaimState"}, "description": "The claims in the running election, by role. COUNCIL_QUORUM_CERT turns them into `Members`, and empties this."}
+        "Releases": {"type": "object", "additionalProperties": {"type": "integer"}, "description": "How often COUNCIL_ROLE_RELEASED has freed each role in this election, by role; a missing role means 0. The count distinguishes a later claim from a repeated request."}
+        "Members": {"type": "array", "items": {"$ref": "#/components/schemas/MemberState"}, "description": "The members that COUNCIL_QUORUM_CERT has certified, sorted by role. Empty during an election."}
+        "MemberSetHash": {"type": "string", "description": "The hash of `Members`, to send as `member_set_hash` when execution begins or a plan is locked. It is empty during an election, so voters hash `Claims` themselves (docs/reference/signatures.md#the-format-of-a-vote)."}
+        "Certificate": {"anyOf": [{"$ref": "#/components/schemas/CertificateState"}, {"type": "null"}], "description": "The certificate of the current members. Null while there are none."}
+        "ToolPins": {"type": "object", "additionalProperties": {"type": "string"}, "description": "The pins from COUNCIL_TOOLING_SYNCED, by the tool's name. A pin is a version or a range such as `>=1.4,<2`, or `#` and the hash of the server's tools, or both."}
+        "Basis": {"type": "string", "description": "The content hash that COUNCIL_TOOLING_SYNCED has named last, or empty. It must equal `Ingestion.ContentHash` before execution begins or a plan is locked."}
+        "Formation": {"anyOf": [{"$ref": "#/components/schemas/FormationState"}, {"type": "null"}], "description": "Set if the cluster forms the council by itself. Null if the council's own electors must vote."}
+        "Removed": {"type": "array", "items": {"$ref": "#/components/schemas/MemberState"}, "description": "The latest 64 agents from which people have taken a role, newest last, or missing. With a `Formation`, they cannot claim that role again while they are listed."}
+        "Board": {"$ref": "#/components/schemas/BoardRuleState", "description": "Present if the council works on the task board, by COUNCIL_BOARD_SET or the setting `council_tasks`. The transitions `CYCLE_*` then run its cycle."}
+        "Continuing": {"type": "array", "items": {"$ref": "#/components/schemas/MemberState"}, "description": "The members that keep their rights while a council on the board elects a replacement for another member. Ignore it outside the phase ELECT, since the end of the election does not remove it."}
+
+    AssetState:
+      description: "Describes one provisioned asset and the progress of its effect."
+      type: "object"
+      required: ["State", "Kind", "Units", "Effect", "Receipt", "Index"]
+      properties:
+        "State": {"type": "string", "description": "`ALLOCATED`, `REQUESTED`, `CONFIRMED`, `REVERTING` or `REVERTED`."}
+        "Kind": {"type": "string", "description": "The kind of resource, in a word that the provisioner understands. No guard reads it."}
+        "Units": {"type": "integer", "description": "The capacity that the asset needs, in the same unit as `units_free` of the capacity fact."}
+        "Effect": {"type": "string", "description": "The name of the latest request to create or remove the asset, or empty. Send it as `effect` in ENVIRONMENT_EFFECT_CONFIRMED or ENVIRONMENT_EFFECT_REVERTED."}
+        "Receipt": {"type": "string", "description": "The hash of the provisioner's latest receipt (`sha256-` and 64 hex digits), or empty before the first."}
+        "Index": {"type": "integer", "description": "The log index of the latest request, or 0. A provisioner refuses requests with a lower index (docs/reference/effect-hooks.md)."}
+
+    TrialState:
+      description: "Records a trial run of the board's setup command."
+      type: "object"
+      required: ["Setup", "Passed", "ContentHash", "EndedMs", "Output"]
+      properties:
+        "Setup": {"type": "string", "description": "The command that was tried. Empty if the board had none."}
+        "Passed": {"type": "boolean", "description": "Whether the command succeeded."}
+        "ContentHash": {"type": "string", "description": "The value of `Ingestion.ContentHash` when the run was recorded."}
+        "EndedMs": {"type": "integer", "description": "When the run was recorded, in ms since 1970."}
+        "Output": {"type": "string", "description": "The command's output as text, or empty."}
+
+    EnvironmentState:
+      description: "Holds the project's resources in outside systems, which are called assets."
+      type: "object"
+      required: ["Phase", "Assets", "EnvironmentHash", "Health", "Basis", "Allocation"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["ALLOCATE", "PROVISION", "HEALTHCHECK", "READY", "DEGRADED"]}
+        "Assets": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/AssetState"}, "description": "The assets by name, from ENVIRONMENT_CAPACITY_ALLOCATED until ENVIRONMENT_DEPROVISIONED."}
+        "EnvironmentHash": {"type": "string", "description": "`sha256-` and 64 hex digits, or empty until ENVIRONMENT_PROVISIONED sets it; without assets, ENVIRONMENT_HEALTHY does. Send it as `environment_hash` when execution begins or a plan is locked."}
+        "Health": {"type": "string", "description": "`green` after ENVIRONMENT_HEALTHY, or the free text of `reason` after ENVIRONMENT_DEGRADED and ENVIRONMENT_DEPROVISIONED. Empty at first, and after each allocation."}
+        "Basis": {"type": "string", "description": "The content hash that ENVIRONMENT_HEALTHY has named, or empty outside the phase READY. It must equal `Ingestion.ContentHash` before execution begins or a plan is locked."}
+        "Allocation": {"type": "integer", "description": "How often ENVIRONMENT_CAPACITY_ALLOCATED was accepted. It is not an amount of capacity."}
+        "WithdrawnBy": {"type": "string", "description": "The principal of the operator who took the environment out of service, if any. While it is present, only an operator may propose ENVIRONMENT_HEALTHY."}
+        "Trial": {"$ref": "#/components/schemas/TrialState", "description": "The last trial run, from ENVIRONMENT_TRIAL_RECORDED, if any. CYCLE_PLAN_LOCKED needs one that has passed with the board's current setup command."}
+
+    DeliveredWorkState:
+      description: "Describes the work of one task, as it was when its cycle submitted it."
+      type: "object"
+      required: ["Task", "Commit", "Merged", "PullRequest"]
+      properties:
+        "Task": {"type": "string", "description": "The id of the task on the board."}
+        "Commit": {"type": "string", "description": "The full hash of the accepted commit. Empty for a result outside the repository."}
+        "Merged": {"type": "string", "description": "The full hash of the merge commit. Empty if the work was in an open pull request, or has no commit."}
+        "PullRequest": {"type": "string", "description": "The URL of the work's pull request. Empty if it has none."}
+
+    BoardPlanState:
+      description: "Lists the board's tasks that a council has locked into its plan for one cycle."
+      type: "object"
+      required: ["Tasks", "LockedMs", "Accepted", "Delivered"]
+      properties:
+        "Tasks": {"type": "array", "items": {"type": "string"}, "description": "The ids of the planned tasks, which are keys of `Tasks.Entries`."}
+        "LockedMs": {"type": "integer", "description": "The time of CYCLE_PLAN_LOCKED, in ms since 1970."}
+        "Accepted": {"type": "array", "items": {"type": "string"}, "description": "The ids of the tasks that CYCLE_WORK_ACCEPTED has accepted, including those that earlier cycles have accepted and not submitted."}
+        "Delivered": {"type": "array", "items": {"$ref": "#/components/schemas/DeliveredWorkState"}, "description": "The work that CYCLE_SUBMITTED has submitted in this cycle."}
+
+    PlanState:
+      description: "Holds a council's locked plan, and the hashes of the content, members and environment that it is based on."
+      type: "object"
+      required: ["PlanHash", "ContentHash", "MemberSetHash", "EnvironmentHash", "WindowID", "DeadlineBeat", "DeadlineMs", "ClaimBeats", "ClaimMs"]
+      properties:
+        "PlanHash": {"type": "string", "description": "`sha256-` and 64 hex digits, which EXECUTION_PLAN_LOCKED has named or CYCLE_PLAN_LOCKED has computed. EXECUTION_SUBMITTED needs it as `plan_hash`."}
+        "ContentHash": {"type": "string", "description": "`Ingestion.ContentHash` when the plan was locked. The guard `pins_hold` refuses if that differs now."}
+        "MemberSetHash": {"type": "string", "description": "`Council.MemberSetHash` when the plan was locked. The guard `pins_hold` refuses if that differs now."}
+        "EnvironmentHash": {"type": "string", "description": "`Environment.EnvironmentHash` when the plan was locked. The guard `pins_hold` refuses if that differs now."}
+        "WindowID": {"type": "string", "description": "The window in which the plan was locked."}
+        "DeadlineBeat": {"type": "integer", "description": "The beat index from which the review may begin although tasks are unfinished, or 0 for no such deadline."}
+        "DeadlineMs": {"type": "integer", "description": "When the review may begin although tasks are unfinished, in ms since 1970, or 0 for no such deadline. If the plan has `Board`, it is the deadline of the current phase only."}
+        "ClaimBeats": {"type": "integer", "description": "How many beats a claim to a task in `Execution.Tasks` lasts, or 0 for no such limit."}
+        "ClaimMs": {"type": "integer", "description": "How many milliseconds a claim to a task in `Execution.Tasks` lasts, or 0 for no such limit."}
+        "Board": {"$ref": "#/components/schemas/BoardPlanState", "description": "The plan's tasks on the board. Missing if the plan has tasks of its own."}
+
+    VerdictState:
+      description: "Holds a reviewer's latest verdict on a task."
+      type: "object"
+      required: ["Verdict", "Reason"]
+      properties:
+        "Verdict": {"type": "string", "description": "`approve` or `reject`."}
+        "Reason": {"type": "string", "description": "The reviewer's reason. It may be empty for an approval."}
+        "Signature": {"type": "string", "description": "The reviewer's signature as 128 hex digits, if the approval of a board's task had one. Nodes do not verify it (docs/reference/receipt-format.md#the-receipt-of-a-merge)."}
+        "ByOperator": {"type": "boolean", "description": "True if an operator has judged a council's task, since statechart 7. Otherwise missing, also for an operator's verdict on a board without a council."}
+        "Role": {"type": "string", "description": "The reviewer's role in a council on the board, since statechart 7. Missing for any other reviewer."}
+
+    TaskState:
+      description: "Holds one task of a council's plan."
+      type: "object"
+      required: ["Title", "State", "Owner", "ExpiresBeat", "ExpiresMs", "Evidence", "Verdicts", "Rejections", "Releases"]
+      properties:
+        "Title": {"type": "string", "description": "What is to be done, as the plan states it."}
+        "State": {"type": "string", "description": "`OPEN`, `CLAIMED` or `DONE`. An approved task stays `DONE`."}
+        "Owner": {"type": "string", "description": "The principal of the member who has claimed or completed the task. Empty while it is open."}
+        "ExpiresBeat": {"type": "integer", "description": "The beat index at which the claim expires. 0 without a claim, or without such a limit."}
+        "ExpiresMs": {"type": "integer", "description": "When the claim expires, in ms since 1970. 0 without a claim, or without such a limit."}
+        "Evidence": {"type": "string", "description": "The address of the result, as its owner has reported it. Empty unless the task is `DONE`."}
+        "Verdicts": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/VerdictState"}, "description": "The verdicts of EXECUTION_APPROVAL_RECORDED, by the reviewer's principal. A new result removes them all, and EXECUTION_REVIEW_REJECTED all but an operator's approval."}
+        "Rejections": {"type": "array", "items": {"type": "string"}, "description": "The latest 16 reasons with which reviewers have sent the task back, newest last."}
+        "Releases": {"type": "integer", "description": "How often a release or rejection has reopened the task. It distinguishes a later claim from a repeated request."}
+        "Result": {"type": "string", "description": "The text of the latest result, if it had one. It stays after a rejection. Since statechart 6."}
+        "LastOwner": {"type": "string", "description": "The principal whose claim was released, who may still propose EXECUTION_TASK_COMPLETED_LATE. Missing once the task is claimed again or done. Since statechart 6."}
+
+    SlurpSubmissionState:
+      description: "Records the artifacts that were submitted to SLURP in one window."
+      type: "object"
+      required: ["PlanHash", "WindowID", "Artifacts", "Submitter"]
+      properties:
+        "PlanHash": {"type": "string", "description": "The `PlanHash` of the plan under which the artifacts were made."}
+        "WindowID": {"type": "string", "description": "The value of `Execution.ActiveWindowID` at the submission."}
+        "Artifacts": {"type": "array", "items": {"type": "string"}, "description": "The hashes of the artifacts, each `sha256-` and 64 hex digits. CYCLE_SUBMITTED gives one, for its list of work."}
+        "Submitter": {"type": "string", "description": "The principal that has submitted them. For a forwarded result it is the member, and not the leader."}
+
+    MemberSubmissionState:
+      description: "Holds a member's result until it is submitted in REVERB, from statechart 8 on."
+      type: "object"
+      required: ["Submitter", "Artifacts", "Evidence", "Result", "Task"]
+      properties:
+        "Submitter": {"type": "string", "description": "The member's principal, or `whoosh:<id>` for an agent without a key."}
+        "Artifacts": {"type": "array", "items": {"type": "string"}, "description": "The hashes of the artifacts, each `sha256-` and 64 hex digits."}
+        "Evidence": {"type": "string", "description": "The address of the result, for reviewers."}
+        "Result": {"type": "string", "description": "The text of the result, or empty."}
+        "Task": {"type": "string", "description": "The id of the task in `Execution.Tasks` as which it is reviewed. It may change when the result joins a plan."}
+        "Releases": {"type": "integer", "description": "That task's `Releases` when the result joined the plan, and missing until then. If the task's count is higher now, the result was rejected."}
+
+    ExecutionState:
+      description: "Holds the council's plan, tasks and verdicts."
+      type: "object"
+      required: ["Phase", "Plan", "Tasks", "ActiveWindowID", "BeatIndex", "Submissions", "History"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["IDLE", "PLAN", "WORK", "REVIEW", "REVERB"]}
+        "Plan": {"anyOf": [{"$ref": "#/components/schemas/PlanState"}, {"type": "null"}], "description": "The plan from EXECUTION_PLAN_LOCKED or CYCLE_PLAN_LOCKED. Null in the phases IDLE and PLAN."}
+        "Tasks": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/TaskState"}, "description": "The tasks of the locked plan, by id. Empty for a council on the board, which uses `Tasks.Entries`."}
+        "ActiveWindowID": {"type": "string", "description": "The window of the last accepted transition that has a time class, or empty. Send it as `window_id` in transitions of the class reverb."}
+        "BeatIndex": {"type": "integer", "description": "The newest beat that was known when `ActiveWindowID` was last set, or 0. It is not the current beat."}
+        "Submissions": {"type": "array", "items": {"$ref": "#/components/schemas/SlurpSubmissionState"}, "description": "The latest 64 submissions for curation, of all cycles, newest last."}
+        "History": {"type": "array", "items": {"type": "string"}, "description": "The plan hashes of the latest 64 completed cycles, newest last. Dropped and interrupted ones are left out."}
+        "MemberSubmissions": {"type": "array", "items": {"$ref": "#/components/schemas/MemberSubmissionState"}, "description": "The results from EXECUTION_SUBMISSION_RECEIVED that are not forwarded yet. Missing if there are none."}
+
+    LicenseState:
+      description: "Says whether the project is licensed to work and to send outbound traffic."
+      type: "object"
+      required: ["Phase", "FactDigest", "GraceUntil"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["NONE", "ACTIVE", "GRACE", "EXPIRED"]}
+        "FactDigest": {"type": "string", "description": "The digest of the fact that BOOT_LICENSE_GRANTED or LICENSE_RENEWED used last (`sha256-` and 64 hex digits). Empty in the phases NONE and EXPIRED."}
+        "GraceUntil": {"type": "integer", "description": "The end of the grace period, in ms since 1970, from LICENSE_GRACE. 0 outside the phase GRACE."}
+
+    PauseState:
+      description: "Records whether an operator has paused the project."
+      type: "object"
+      required: ["Phase", "Reason", "By", "SinceHLC"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["RUNNING", "PAUSED"]}
+        "Reason": {"type": "string", "description": "The `reason` of the latest CONTROL_PAUSED or CONTROL_RESUMED. Empty if there was neither."}
+        "By": {"type": "string", "description": "The principal of the operator who last paused or resumed the project, or empty."}
+        "SinceHLC": {"type": "string", "description": "The HLC at which it was last paused or resumed, such as `2026-01-05T12:00:00.000+00:00#0`, or empty."}
+
+    RecoveryState:
+      description: "Records whether execution is on hold because too few members of the council are present."
+      type: "object"
+      required: ["Phase", "Reason", "SinceHLC"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["STEADY", "RECOVERY"]}
+        "Reason": {"type": "string", "description": "A sentence that says how many members were present at EXECUTION_QUORUM_LOST. Empty in the phase STEADY."}
+        "SinceHLC": {"type": "string", "description": "The HLC at which recovery last began or ended, such as `2026-01-05T12:00:00.000+00:00#0`, or empty."}
+
+    PolicyFindingState:
+      description: "Describes a finding for which a project is quarantined. The value that was found never enters the state."
+      type: "object"
+      required: ["Rule", "Severity", "Location", "ValueHash", "Principal"]
+      properties:
+        "Rule": {"type": "string", "description": "The name of the scanner's rule that has matched."}
+        "Severity": {"type": "string", "description": "The scanner's word, usually `low`, `medium`, `high`, `critical` or `quarantine`. Others may occur."}
+        "Location": {"type": "string", "description": "Where the value was found, such as `path:line` in content or `inputs.brief` in a request, or empty."}
+        "ValueHash": {"type": "string", "description": "The hash of the value that was found (`sha256-` and 64 hex digits), or empty."}
+        "Principal": {"type": "string", "description": "The principal whose request contained the value, or else the one that has reported the finding."}
+
+    PolicyState:
+      description: "Records whether the project is quarantined, and for which findings."
+      type: "object"
+      required: ["Phase", "Quarantined", "Rationale", "Findings", "PolicyVersion"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["CLEAR", "QUARANTINED"]}
+        "Quarantined": {"type": "boolean", "description": "True exactly in the phase QUARANTINED."}
+        "Rationale": {"type": "string", "description": "Why the project is quarantined. In the phase CLEAR, it describes the latest release or policy update, if any."}
+        "Findings": {"type": "array", "items": {"$ref": "#/components/schemas/PolicyFindingState"}, "description": "The findings of the current quarantine. POLICY_QUARANTINE_RELEASED must name the rule and location of each."}
+        "PolicyVersion": {"type": "string", "description": "The version of the policy that a quarantine or POLICY_UPDATED has named last, or empty."}
+        "Released": {"type": "array", "items": {"$ref": "#/components/schemas/PolicyFindingState"}, "description": "The latest 8192 findings that a person has released or approved, newest last, or missing. They cause no new quarantine when a scan of the content finds them again."}
+        "Allowed": {"type": "array", "items": {"$ref": "#/components/schemas/PolicyFindingState"}, "description": "The latest 256 findings that pass only because the policy of POLICY_UPDATED allows them, or missing."}
+        "FurtherFindings": {"type": "array", "items": {"$ref": "#/components/schemas/PolicyFindingState"}, "description": "The findings of the same scan for which `Findings` has no room, from POLICY_FINDINGS_ADDED, or missing. `further` in POLICY_QUARANTINE_RELEASED says how many of them are released, from the first."}
+
+    BudgetState:
+      description: "Limits tokens and cost. The budget is spent when either limit is reached."
+      type: "object"
+      required: ["Tokens", "CostMicros"]
+      properties:
+        "Tokens": {"type": ["integer", "null"], "description": "The limit on the sum of input and output tokens. Null means no limit."}
+        "CostMicros": {"type": ["integer", "null"], "description": "The limit on the cost, in millionths of a US dollar. Null means no limit."}
+
+    AgentPauseState:
+      description: "Records that a person has paused all agents."
+      type: "object"
+      required: ["SinceMs", "Now"]
+      properties:
+        "SinceMs": {"type": "integer", "description": "The time of the latest AGENTS_PAUSED, in ms since 1970."}
+        "Now": {"type": "boolean", "description": "True if running attempts must stop too, and give their tasks back. Otherwise they may finish."}
+
+    AnsweredQuestionState:
+      description: "Holds an agent's question about a task, and a person's answer."
+      type: "object"
+      required: ["Question", "Answer"]
+      properties:
+        "Question": {"type": "string", "description": "The question. In `Tasks.Rules.Answers` it is cut to 300 characters, and may be empty."}
+        "Answer": {"type": "string", "description": "The person's answer, as free text."}
+
+    DeliveryState:
+      description: "Says that accepted work is delivered as pull requests, and that only the forge merges the work."
+      type: "object"
+      required: ["Forge", "Reopens"]
+      properties:
+        "Forge": {"type": "string", "description": "The API of the forge: `github`, `gitlab` or `gitea`. Forgejo uses `gitea`."}
+        "Reopens": {"type": "boolean", "description": "True if a task whose pull request is closed is reopened, which counts as a failed attempt. Otherwise the task waits for a person."}
+        "Stacks": {"type": "boolean", "description": "True if a task may begin as soon as its dependencies are in open pull requests, and otherwise missing. Since statechart 6."}
+
+    TaskRulesState:
+      description: "Holds the rules by which a project's tasks are merged into its repository."
+      type: "object"
+      required: ["Base", "Target", "Check", "Approvals", "Tries"]
+      properties:
+        "Base": {"type": "string", "description": "The name of the branch on which agents begin. Empty means the repository's default branch."}
+        "Target": {"type": "string", "description": "The name of the branch into which accepted work is merged. Empty means `swoosh/merged`."}
+        "Check": {"type": "string", "description": "The shell command that must succeed before a merge; an empty one checks nothing. Send it as `command` in CHECK_FINISHED."}
+        "Approvals": {"type": "integer", "description": "How many agents must approve a submission, which may be 0. An operator's approval is enough by itself."}
+        "Tries": {"type": "integer", "description": "The retry limit. After this many failed attempts, a task is STUCK and a person decides."}
+        "Setup": {"type": "string", "description": "The shell command that prepares each workspace. Send it as `setup` in CHECK_FINISHED and ENVIRONMENT_TRIAL_RECORDED."}
+        "Protected": {"type": "array", "items": {"type": "string"}, "description": "Patterns of paths, in the style of gitignore, whose change needs a person's approval."}
+        "Caches": {"type": "array", "items": {"type": "string"}, "description": "The ignored folders that are kept from one check to the next, relative to the repository's root."}
+        "TaskBudget": {"$ref": "#/components/schemas/BudgetState", "description": "What each task may use, from BUDGETS_SET. No attempt at a task begins once it has spent this."}
+        "DayBudget": {"$ref": "#/components/schemas/BudgetState", "description": "What all tasks together may use in a day (UTC), from BUDGETS_SET. No attempt begins once it is spent."}
+        "Paused": {"$ref": "#/components/schemas/AgentPauseState", "description": "Present from AGENTS_PAUSED until AGENTS_RESUMED. No attempt begins in that time."}
+        "FollowUps": {"type": "integer", "description": "How many tasks agents may add in total. Missing means any number, and 0 means none."}
+        "Answers": {"type": "array", "items": {"$ref": "#/components/schemas/AnsweredQuestionState"}, "description": "The latest 16 answers that apply to every task. TASK_ANSWERED with `for_all` also adds one."}
+        "Delivery": {"$ref": "#/components/schemas/DeliveryState", "description": "Present if a forge merges the tasks instead of a merger, from TASK_DELIVERY_SET."}
+
+    UsageState:
+      description: "Holds the tokens and cost of one or more attempts, as their agents report them."
+      type: "object"
+      required: ["InputTokens", "OutputTokens", "CachedTokens", "CostMicros"]
+      properties:
+        "InputTokens": {"type": ["integer", "null"], "description": "The input tokens, including `CachedTokens`. Null means unknown, not zero."}
+        "OutputTokens": {"type": ["integer", "null"], "description": "The output tokens. Null means unknown, not zero."}
+        "CachedTokens": {"type": ["integer", "null"], "description": "How many of the input tokens were cached. Null means unknown, not zero."}
+        "CostMicros": {"type": ["integer", "null"], "description": "The cost in millionths of a US dollar. Null means unknown, not zero."}
+
+    ConflictSourceState:
+      description: "Identifies a merge conflict, so that a repeat of the same conflict can be recognised."
+      type: "object"
+      required: ["Cause", "Commit"]
+      properties:
+        "Cause": {"type": "string", "description": "`files` (git cannot merge), `discarded_work` (built on a tip that a reset has discarded), `dropped_base` (built on a commit that the branch lacks) or `pushed_commits` (a person has pushed to the pull request)."}
+        "Commit": {"type": "string", "description": "The full hash of the discarded, dropped or pushed commit. For `files`, it is the target branch's oldest change to the conflicting files that the submission lacks."}
+
+    AttemptState:
+      description: "Records one finished run of one agent on one task."
+      type: "object"
+      required: ["Number", "Role", "Agent", "Owner", "Outcome", "StartedMs", "EndedMs", "Cause", "Reason", "Base", "Merges", "Usage", "Transcript", "Kind"]
+      properties:
+        "Number": {"type": "integer", "description": "The number of the task's claim, from 1. A review has the number of the attempt that it reviewed."}
+        "Role": {"type": "string", "description": "`work` or `review`."}
+        "Agent": {"type": "string", "description": "The name that the agent gave itself."}
+        "Owner": {"type": "string", "description": "The agent's principal."}
+        "Outcome": {"type": "string", "description": "`submitted`, `failed`, `blocked`, `question`, `unavailable`, `interrupted` or `conflict`. `submitted` later becomes `failed` or `conflict` if the work is rejected or cannot be merged."}
+        "StartedMs": {"type": "integer", "description": "When the attempt began, in ms since 1970."}
+        "EndedMs": {"type": "integer", "description": "When its end was recorded, in ms since 1970."}
+        "Cause": {"type": "string", "description": "Why the agent was unavailable or interrupted: `login`, `limit`, `outage`, `machine`, `unknown`, `stopped`, `sleep`, `lease`, `budget` or `pause`. Empty if there is no such cause."}
+        "Reason": {"type": "string", "description": "The first 300 characters of the reason for the outcome, or empty."}
+        "Base": {"type": "string", "description": "The full hash of the commit on which the attempt began. Empty if the agent did not report it."}
+        "Merges": {"type": "integer", "description": "How many of the board's tasks were finished when the attempt began, as the agent reported it."}
+        "Usage": {"$ref": "#/components/schemas/UsageState", "description": "The tokens and cost of this attempt alone."}
+        "Transcript": {"type": "string", "description": "The hash of the agent's output (`sha256-` and 64 hex digits), or empty. The output stays out of the log."}
+        "Kind": {"type": "string", "description": "The agent's program, such as `claude`, or empty."}
+        "Conflict": {"$ref": "#/components/schemas/ConflictSourceState", "description": "Why the attempt's submission could not be merged. Missing unless TASK_REOPENED has named a `cause`."}
+
+    WaitState:
+      description: "Says why an open or stuck task is waiting, if the reason is neither its dependencies nor a failure."
+      type: "object"
+      required: ["Outcome", "Reason", "UntilMerges", "UntilMs"]
+      properties:
+        "Outcome": {"type": "string", "description": "`blocked`, `unavailable` or `conflict` for an open task. A stuck one has `question`, `budget`, `stopped`, `declined` (its pull request has ended without its change being merged) or `no_progress`."}
+        "Reason": {"type": "string", "description": "The reason as text. For `question`, it is the question that TASK_ANSWERED answers."}
+        "UntilMerges": {"type": "integer", "description": "A blocked task is tried again once the board has this many finished tasks in all. No guard enforces that."}
+        "UntilMs": {"type": "integer", "description": "When an unavailable agent expects to work again, in ms since 1970, or 0 if it did not say."}
+
+    CheckState:
+      description: "Records one run of the setup command and the check on a git tree, as CHECK_FINISHED has reported it."
+      type: "object"
+      required: ["Number", "Purpose", "Tree", "Rules", "Outcome", "Tasks", "EndedMs", "DurationMs", "Output", "Machine", "Flaky"]
+      properties:
+        "Number": {"type": "integer", "description": "The check's number in the project, from 1. Send that of a passed check as `check` in TASK_MERGED."}
+        "Purpose": {"type": "string", "description": "`batch` (the target branch with submissions), `target` (that branch alone), `commits` (with commits that are not submissions) or `diagnosis` (a failing submission on an older commit of the target)."}
+        "Tree": {"type": "string", "description": "The full hash of the git tree that was checked, not of a commit."}
+        "Rules": {"type": "string", "description": "The first 16 hex digits of `H(\"check\", [setup, command])` (docs/reference/hashes.md). The text of the commands is in the log entry."}
+        "Outcome": {"type": "string", "description": "`passed`, `failed` or `setup_failed`."}
+        "Tasks": {"type": "integer", "description": "The number of submissions that were checked together."}
+        "EndedMs": {"type": "integer", "description": "When the result was recorded, in ms since 1970."}
+        "DurationMs": {"type": "integer", "description": "How long the run took, in milliseconds."}
+        "Output": {"type": "string", "description": "The hash of the output (`sha256-` and 64 hex digits), which stays on the machine that ran the check. If it is empty although the check passed, no check command was run."}
+        "Machine": {"type": "string", "description": "An id of the machine that ran the check, or empty. A merger trusts only the failures on its own machine."}
+        "Flaky": {"type": "boolean", "description": "True if it passed, and the previous check with the same tree, commands and machine had failed."}
+
+    UsageTotalState:
+      description: "Sums the usage of several attempts and reviews."
+      type: "object"
+      required: ["Usage", "Attempts", "DurationMs", "WithoutTokens", "WithoutCost"]
+      properties:
+        "Usage": {"$ref": "#/components/schemas/UsageState", "description": "The sums, including what running attempts have reported so far. A figure is null if none has reported it."}
+        "Attempts": {"type": "integer", "description": "The number of attempts and reviews that have ended."}
+        "DurationMs": {"type": "integer", "description": "The total duration of the attempts and reviews that have ended, in milliseconds."}
+        "WithoutTokens": {"type": "integer", "description": "How many have ended without reporting their tokens, which makes the sum too low."}
+        "WithoutCost": {"type": "integer", "description": "How many have ended without reporting their cost, which makes the sum too low."}
+
+    LineCommentState:
+      description: "Holds a reviewer's comment on one line of a submission, or on a whole file."
+      type: "object"
+      required: ["File", "Line", "Text", "Quote", "Removed"]
+      properties:
+        "File": {"type": "string", "description": "The path of the file in the repository."}
+        "Line": {"type": "integer", "description": "The number of the line, from 1, or 0 for the whole file."}
+        "Text": {"type": "string", "description": "The text of the comment."}
+        "Quote": {"type": "string", "description": "The code that the comment refers to, or empty."}
+        "Removed": {"type": "boolean", "description": "True if `Line` refers to the file before the change, and false if it refers to the submitted file."}
+
+    PastVerdictState:
+      description: "Records one verdict on one of a task's submissions."
+      type: "object"
+      required: ["Attempt", "Commit", "By", "Verdict", "GivenMs", "Reason", "Comments"]
+      properties:
+        "Attempt": {"type": "integer", "description": "The number of the attempt that made the submission."}
+        "Commit": {"type": "string", "description": "The full hash of the submitted commit, or the submission's evidence if it had no commit."}
+        "By": {"type": "string", "description": "The reviewer's principal. After TASK_CHANGES_REQUESTED, the name of a person or check at the forge."}
+        "Verdict": {"type": "string", "description": "`approve` or `reject`."}
+        "GivenMs": {"type": "integer", "description": "When the verdict was recorded, in ms since 1970."}
+        "Reason": {"type": "string", "description": "The reviewer's reason. It may be empty for an approval."}
+        "Comments": {"type": "array", "items": {"$ref": "#/components/schemas/LineCommentState"}, "description": "The comments on lines and files. Only a rejection has any."}
+        "Base": {"type": "string", "description": "The task's `Base` at the time of TASK_JUDGED, if it had one. Since statechart 6."}
+        "Change": {"type": "string", "description": "The task's `Change` at the time of TASK_JUDGED, if it had one. Since statechart 6."}
+        "Cycle": {"type": "integer", "description": "The cycle of a council on the board, if a plan was locked at the time of TASK_JUDGED. Since statechart 7."}
+
+    TaskMessageState:
+      description: "Holds a person's message to the agents that work on a task."
+      type: "object"
+      required: ["Number", "Text", "By", "SentMs"]
+      properties:
+        "Number": {"type": "integer", "description": "The message's number in its task, from 1. An agent sends the highest that it has received as `messages`."}
+        "Text": {"type": "string", "description": "The text of the message."}
+        "By": {"type": "string", "description": "The sender's principal, or their name at the forge if the message came with TASK_STEERED."}
+        "SentMs": {"type": "integer", "description": "When the message was recorded, in ms since 1970."}
+
+    ChoiceState:
+      description: "Describes one of the answers that an agent offers a person to choose from."
+      type: "object"
+      required: ["Id", "Label", "Allows"]
+      properties:
+        "Id": {"type": "string", "description": "The choice's id. To choose it, send this as `answer` in TASK_REQUEST_ANSWERED."}
+        "Label": {"type": "string", "description": "The text to show to the person."}
+        "Allows": {"type": "boolean", "description": "True if choosing it grants the agent a permission."}
+
+    AgentInputRequestState:
+      description: "Holds a question or a request for permission for whose answer a running agent waits."
+      type: "object"
+      required: ["Number", "Kind", "Text", "Detail", "Choices", "AskedMs", "Answer", "Withdrawn"]
+      properties:
+        "Number": {"type": "integer", "description": "The request's number in its attempt, from 1. Send it as `number` in TASK_REQUEST_ANSWERED."}
+        "Kind": {"type": "string", "description": "`permission` or `question`."}
+        "Text": {"type": "string", "description": "What the agent asks."}
+        "Detail": {"type": "string", "description": "The command or change that the request concerns, or empty."}
+        "Choices": {"type": "array", "items": {"$ref": "#/components/schemas/ChoiceState"}, "description": "The answers that the agent offers. If there are none, any text is an answer."}
+        "AskedMs": {"type": "integer", "description": "The time of TASK_REQUEST_MADE, in ms since 1970."}
+        "Answer": {"type": ["string", "null"], "description": "The id of a choice, or any text if there are no choices. Null until a person has answered."}
+        "Withdrawn": {"type": "boolean", "description": "True if the agent has withdrawn the request with TASK_RENEWED. It then takes no answer."}
+
+    PlanOriginState:
+      description: "Names the plan file that a task comes from."
+      type: "object"
+      required: ["File", "Digest", "Phase", "Withdrawn"]
+      properties:
+        "File": {"type": "string", "description": "The path of the plan file."}
+        "Digest": {"type": "string", "description": "An opaque hash of the task's text in the file when task and file were last synchronised, or empty."}
+        "Phase": {"type": "string", "description": "The name of the task's phase in that file, or empty. It is not a phase of the statechart."}
+        "Withdrawn": {"type": "boolean", "description": "True if the file no longer lists the task. If such a task is dropped, that happened because of the file, and not by a person's decision."}
+
+    ProposedTaskState:
+      description: "Describes a task that an agent proposes for a goal."
+      type: "object"
+      required: ["Id", "Title", "Text", "After", "Priority", "Labels", "Files"]
+      properties:
+        "Id": {"type": "string", "description": "The id that the task will have on the board."}
+        "Title": {"type": "string", "description": "The title of the task."}
+        "Text": {"type": "string", "description": "The instructions for the agent, or empty."}
+        "After": {"type": "array", "items": {"type": "string"}, "description": "The ids of the tasks that it depends on, in the same plan or on the board."}
+        "Priority": {"type": "integer", "description": "From 0, the most urgent, to 4. The normal priority is 2."}
+        "Labels": {"type": "array", "items": {"type": "string"}, "description": "The labels that an agent's pool needs for the task. `role:NAME` assigns it to a council role."}
+        "Files": {"type": "array", "items": {"type": "string"}, "description": "The paths that the task will probably touch."}
+        "Acceptance": {"type": "string", "description": "The acceptance command that the planner suggests, if any. It becomes the task's `ProposedAcceptance`."}
+
+    CriterionState:
+      description: "Describes one thing that can be observed once the brief is met."
+      type: "object"
+      required: ["Id", "Text", "Quote", "Tasks"]
+      properties:
+        "Id": {"type": "string", "description": "The criterion's id within its brief, in the form of a task id. The results of BRIEF_VERIFIED name it."}
+        "Text": {"type": "string", "description": "What can be observed."}
+        "Quote": {"type": "string", "description": "The passage of the brief that the criterion comes from."}
+        "Tasks": {"type": "array", "items": {"type": "string"}, "description": "The ids of the tasks that were planned for it. A task that a person has taken out of the plan is listed, but is not on the board."}
+
+    ProposedCriteriaState:
+      description: "Holds what the plan for a brief proposes besides new tasks."
+      type: "object"
+      required: ["Attempt", "Criteria", "Drop"]
+      properties:
+        "Attempt": {"type": "integer", "description": "The number of the planner's attempt that has proposed this."}
+        "Criteria": {"type": "array", "items": {"$ref": "#/components/schemas/CriterionState"}, "description": "All criteria of the brief, including unchanged ones."}
+        "Drop": {"type": "array", "items": {"type": "string"}, "description": "The ids of earlier tasks that are dropped when the plan is accepted, unless they have begun."}
+
+    CriterionResultState:
+      description: "Holds a verifier's verdict on one criterion."
+      type: "object"
+      required: ["Id", "Verdict", "Evidence"]
+      properties:
+        "Id": {"type": "string", "description": "The id of the criterion."}
+        "Verdict": {"type": "string", "description": "`met`, `unmet` or `cannot_tell`. Only `unmet` asks for another plan."}
+        "Evidence": {"type": "string", "description": "What the verifier has run or read, as free text."}
+        "Basis": {"type": "string", "description": "Holds a `VerdictBasis`. It is absent if the verifier has left no transcript of its tool calls."}
+        "Source": {"type": "string", "description": "Names the command or file in the transcript on which the verdict rests."}
+
+    VerificationState:
+      description: "Holds an agent's judgement of a commit against one revision of a brief."
+      type: "object"
+      required: ["Commit", "Revision", "Agent", "Results", "Missed"]
+      properties:
+        "Commit": {"type": "string", "description": "The full hash of the commit that was verified."}
+        "Revision": {"type": "integer", "description": "The revision of the brief against which it was verified."}
+        "Agent": {"type": "string", "description": "The name that the verifying agent gave itself."}
+        "Results": {"type": "array", "items": {"$ref": "#/components/schemas/CriterionResultState"}, "description": "One result for each criterion. It is removed when an accepted plan rewords or removes the criterion."}
+        "Missed": {"type": "array", "items": {"$ref": "#/components/schemas/CriterionState"}, "description": "The further criteria that the verifier proposes, until the next plan is accepted."}
+        "Notes": {"type": "array", "items": {"type": "string"}, "description": "Holds what the verifier has told the user at the end of each of its runs."}
+        "Denied": {"type": "array", "items": {"type": "string"}, "description": "Lists the commands and other tool calls that the verifier was not allowed."}
+
+    BriefState:
+      description: "Marks a goal as a council's design brief. The goal's title and text are its newest revision."
+      type: "object"
+      required: ["File", "IsChecklist", "Revision", "AcceptedRevision", "AcceptedText", "Criteria", "Proposed", "VerificationTask", "Verification", "FailedVerifications"]
+      properties:
+        "File": {"type": ["string", "null"], "description": "The path of the file that the brief was read from, or null."}
+        "IsChecklist": {"type": "boolean", "description": "True if the brief lists its own tasks. It is then only read, and neither planned nor verified."}
+        "Revision": {"type": "integer", "description": "The newest revision, from 1, which BRIEF_REVISED increases. Send it as `revision` in BRIEF_PLANNED and BRIEF_VERIFIED."}
+        "AcceptedRevision": {"type": "integer", "description": "The revision whose plan was accepted last, or 0 before the first plan."}
+        "AcceptedText": {"type": ["string", "null"], "description": "The title, a line feed and the text of the accepted revision, while there is a newer one. Otherwise null."}
+        "Criteria": {"type": "array", "items": {"$ref": "#/components/schemas/CriterionState"}, "description": "The criteria of the accepted plan. BRIEF_VERIFIED needs one result for each."}
+        "Proposed": {"anyOf": [{"$ref": "#/components/schemas/ProposedCriteriaState"}, {"type": "null"}], "description": "What the latest BRIEF_PLANNED has proposed. Null before that, and once a plan is accepted."}
+        "VerificationTask": {"type": ["string", "null"], "description": "The id of the task that verifies the brief. Null until an accepted plan has named criteria."}
+        "Verification": {"anyOf": [{"$ref": "#/components/schemas/VerificationState"}, {"type": "null"}], "description": "The latest verification of the accepted revision, from BRIEF_VERIFIED, or null."}
+        "FailedVerifications": {"type": "integer", "description": "How many verifications of the accepted revision have asked for another plan."}
+
+    GoalState:
+      description: "Marks a task as a goal, whose result is a plan of further tasks."
+      type: "object"
+      required: ["AutoAccept", "Proposal", "Added"]
+      properties:
+        "AutoAccept": {"type": "boolean", "description": "True if a proposed plan needs no approval, unless its submission has holds."}
+        "Proposal": {"type": "array", "items": {"$ref": "#/components/schemas/ProposedTaskState"}, "description": "The tasks that TASK_DONE or BRIEF_PLANNED has proposed last. Empty once the plan is accepted."}
+        "Added": {"type": "array", "items": {"type": "string"}, "description": "The ids of the tasks that the accepted plan has added. A brief also lists those that remain of earlier plans."}
+        "Brief": {"$ref": "#/components/schemas/BriefState", "description": "Present if the goal is a council's design brief, from BRIEF_ADDED. Since statechart 8."}
+        "Verifies": {"type": "boolean", "description": "True if the task verifies the brief that it is `PartOf`, and otherwise missing. Such a task has no commit, and stays outside the council's cycles."}
+
+    DependencyState:
+      description: "Names an unmerged task on which a pull request builds."
+      type: "object"
+      required: ["Task", "Commit"]
+      properties:
+        "Task": {"type": "string", "description": "The id of the task."}
+        "Commit": {"type": ["string", "null"], "description": "The full hash of that task's submission if the pull request includes it, and otherwise null."}
+
+    PullContentState:
+      description: "Identifies the commits of a pull request."
+      type: "object"
+      required: ["Base", "Head", "Dependencies"]
+      properties:
+        "Base": {"type": "string", "description": "A full commit hash. The task's own change is the difference between it and `Head`."}
+        "Head": {"type": "string", "description": "The full hash of the newest commit that SWOOSH has pushed to the pull request."}
+        "Dependencies": {"type": "array", "items": {"$ref": "#/components/schemas/DependencyState"}, "description": "The unmerged tasks on which the pull request builds."}
+
+    PullRequestState:
+      description: "Records a task's latest pull request. Its optional fields exist since statechart 6."
+      type: "object"
+      required: ["Number", "Url", "Commit", "State"]
+      properties:
+        "Number": {"type": "integer", "description": "The forge's number for it. Send it as `pull_request` in TASK_MERGED, and as `number` in TASK_DECLINED, TASK_MERGED_AT_FORGE and TASK_MERGE_MISSED."}
+        "Url": {"type": "string", "description": "The https or http address of the pull request."}
+        "Commit": {"type": "string", "description": "The full hash of the submitted commit that was last delivered to the pull request."}
+        "State": {"type": "string", "description": "`open`, `merged` or `closed`, which means closed without a merge."}
+        "Content": {"$ref": "#/components/schemas/PullContentState", "description": "The commits that were made for the pull request. If missing, it contains the submitted commit itself."}
+        "Stackable": {"type": "boolean", "description": "True if dependent tasks may begin on top of the pull request while it is open, and otherwise missing."}
+        "Altered": {"type": "boolean", "description": "True if people changed the work before they merged it, and otherwise missing."}
+
+    HandledEventsState:
+      description: "Records which comments, reviews and other events at the forge have been handled for a task."
+      type: "object"
+      required: ["Latest", "BeforeMs"]
+      properties:
+        "Latest": {"type": "object", "additionalProperties": {"type": "integer"}, "description": "Maps the id of each of the latest 200 events to its time by the forge's clock, in ms since 1970."}
+        "BeforeMs": {"type": "integer", "description": "Every event before this time, in ms since 1970, counts as handled. 0 until one is dropped from `Latest`."}
+
+    IssueDetailsState:
+      description: "Records details of a task's issue. They are only informational."
+      type: "object"
+      required: ["AddedMs", "Labels", "Priority"]
+      properties:
+        "AddedMs": {"type": "integer", "description": "When the issue was added to the board, in ms since 1970."}
+        "Labels": {"type": "array", "items": {"type": "string"}, "description": "The issue's labels as they were sent. The task's own `Labels` decide which agents may take it."}
+        "Priority": {"type": ["string", "null"], "description": "The issue's priority as it was sent, or null. It is a word, unlike the task's own `Priority`."}
+
+    FindingState:
+      description: "Describes a finding that a submission's reviewer should know about."
+      type: "object"
+      required: ["Kind", "Subjects", "More"]
+      properties:
+        "Kind": {"type": "string", "description": "A kind from docs/reference/findings.md, such as `tests_lost`. Other words may occur."}
+        "Subjects": {"type": "array", "items": {"type": "string"}, "description": "The first few tests, files or commands that the finding concerns."}
+        "More": {"type": "integer", "description": "The number of further subjects, which are not listed."}
+
+    EvidenceRunState:
+      description: "Records one result of testing a submission. docs/reference/findings.md#test-runs explains the words."
+      type: "object"
+      required: ["Kind", "Outcome", "TestsPassed", "Starts", "DurationMs"]
+      properties:
+        "Kind": {"type": "string", "description": "`base`, `submission`, `old_tests`, `new_tests`, `old_settings`, `old_other_files`, `invalid_sources`, `invalid_tests`, `acceptance_before` or `acceptance_after`. Other words may occur."}
+        "Outcome": {"type": "string", "description": "`passed`, `failed`, `build_failed`, `flaky`, `timed_out`, `unknown`, `cannot_start`, `not_needed`, `too_slow` or `not_run`. Other words may occur."}
+        "TestsPassed": {"type": ["integer", "null"], "description": "How many tests passed. Null if the test runner reported no individual tests."}
+        "Starts": {"type": "integer", "description": "How often the command ran for this submission. 0 if the result was already known."}
+        "DurationMs": {"type": "integer", "description": "How long those runs took, in milliseconds. 0 if the result was already known."}
+
+    TakenWorkState:
+      description: "Records that the user has copied merged work into their own branch, for example as a squash commit."
+      type: "object"
+      required: ["Merge", "Commit", "Branch"]
+      properties:
+        "Merge": {"type": "string", "description": "The full hash of the original merge commit."}
+        "Commit": {"type": "string", "description": "The full hash of the user's commit that has the copy."}
+        "Branch": {"type": "string", "description": "The name of the user's branch, which was `Tasks.Rules.Base` at the time."}
+
+    UnpushedState:
+      description: "Describes a submission that has not been pushed to the project's shared remote."
+      type: "object"
+      required: ["Machine", "Cause", "Reason", "SinceMs", "Allowed"]
+      properties:
+        "Machine": {"type": "string", "description": "The name of the worker's machine, which alone has the commit."}
+        "Cause": {"type": "string", "description": "`withheld` (it seems to contain a secret, or changes a protected CI file) or `refused` (by the remote)."}
+        "Reason": {"type": "string", "description": "The scan's findings, or the remote's error message."}
+        "SinceMs": {"type": "integer", "description": "When the wait began, in ms since 1970. It begins anew when the push is allowed, or the cause changes."}
+        "Allowed": {"type": "boolean", "description": "True if an operator has allowed the push with TASK_PUSH_ALLOWED. That does not approve the work."}
+
+    BoardTaskState:
+      description: "Holds one task on the board of a project."
+      type: "object"
+      required: ["Title", "Number", "Text", "After", "Source", "Outside", "State", "SinceMs", "Owner", "Agent", "ExpiresMs", "Note", "Branch", "Commit", "Evidence", "Verdicts", "Merged", "Delay", "Claims", "Failures", "Reasons"]
+      properties:
+        "Title": {"type": "string", "description": "The title of the task, or `(removed)` after the retention period."}
+        "Number": {"type": "integer", "description": "The task's number, from 1, in the order in which tasks were added. Inputs name a task by its id instead."}
+        "Text": {"type": "string", "description": "The instructions for the agent, or empty."}
+        "After": {"type": "array", "items": {"type": "string"}, "description": "The ids of the tasks that must be finished, or in stackable pull requests, before this one can be claimed. A dropped task counts as finished."}
+        "Source": {"type": "string", "description": "Where the task comes from, such as the URL of an issue or `revert:TASK:COMMIT`, or empty. A removed task has a hash of 16 hex digits in place of an address."}
+        "Outside": {"type": "boolean", "description": "True if a stranger may have written the task's text."}
+        "State": {"type": "string", "description": "`OPEN`, `CLAIMED`, `DONE` (submitted, not yet accepted), `ACCEPTED` (awaits its merge), `MERGED`, `STUCK` (waits for a person) or `DROPPED`. A task is finished if it is merged, dropped, or accepted without a commit."}
+        "SinceMs": {"type": "integer", "description": "When the task entered its state, in ms since 1970."}
+        "Owner": {"type": "string", "description": "The principal that has claimed the task, or `whoosh:<id>` for an agent without a key. It stays after the submission, and is empty while the task is open or stuck."}
+        "Agent": {"type": "string", "description": "The name that the owner gave itself in TASK_CLAIMED. Empty without an owner."}
+        "ExpiresMs": {"type": "integer", "description": "When the claim expires unless TASK_RENEWED extends it, in ms since 1970. 0 unless the task is CLAIMED."}
+        "Note": {"type": "string", "description": "The agent's latest note on its progress, the summary of its submission, or why the task was dropped."}
+        "Branch": {"type": "string", "description": "The name of the branch that has the latest submission, or empty."}
+        "Commit": {"type": "string", "description": "The full hash of the latest submitted commit, or empty. Send it as `commit` in TASK_JUDGED, TASK_MERGED and the other transitions about the submission."}
+        "Evidence": {"type": "string", "description": "The address of a result outside the repository, a name for a plan such as `plan:1`, or empty. If `Commit` is empty, send this as `commit` in TASK_JUDGED and CYCLE_WORK_ACCEPTED."}
+        "Verdicts": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/VerdictState"}, "description": "The verdicts of TASK_JUDGED on the latest submission, by the reviewer's principal."}
+        "Merged": {"type": "string", "description": "The full hash of the commit that has merged the work, or empty. After a rebuild it is the new merge. It may remain when the task is reopened, so check `State`."}
+        "Delay": {"type": "string", "description": "Why accepted work is not merged yet, from TASK_DELAYED. Empty if nothing delays it."}
+        "Claims": {"type": "integer", "description": "How often the task was claimed, which is the number of its latest attempt. Send it as `attempt.number` in reports, and as `attempt` in TASK_REQUEST_ANSWERED."}
+        "Failures": {"type": "integer", "description": "The failed attempts since a person last opened the task. At `Tasks.Rules.Tries`, it becomes STUCK."}
+        "Reasons": {"type": "array", "items": {"type": "string"}, "description": "The latest 16 distinct reasons why the task was opened again or sent back, newest last."}
+        "Attempts": {"type": "array", "items": {"$ref": "#/components/schemas/AttemptState"}, "description": "The latest 16 attempts and reviews that have ended, newest last."}
+        "Authors": {"type": "object", "additionalProperties": {"type": "integer"}, "description": "Maps each principal that may have written part of the work to the number of its first claim, or to 0 in a removed task. Authors may not judge the task, unless they are operators."}
+        "Wait": {"$ref": "#/components/schemas/WaitState", "description": "Why the task waits, apart from its dependencies and its retry limit. The next claim removes it."}
+        "Answers": {"type": "array", "items": {"$ref": "#/components/schemas/AnsweredQuestionState"}, "description": "The latest 16 questions on which the task was stuck, with their answers, newest last."}
+        "Holds": {"type": "array", "items": {"type": "string"}, "description": "The reasons why only an operator may approve the submission, as text. The next claim removes them."}
+        "Remarks": {"type": "array", "items": {"type": "string"}, "description": "What the submission's reviewer should look at. The next claim removes them."}
+        "Signature": {"type": "string", "description": "The agent's signature on its submission, as 128 hex digits, which nodes do not verify (docs/reference/receipt-format.md#the-receipt-of-a-merge)."}
+        "Checks": {"type": "array", "items": {"$ref": "#/components/schemas/CheckState"}, "description": "The latest 3 checks that included the submission, newest last. A merged task keeps only the passed check that TASK_MERGED has named, and has none if it named none."}
+        "CheckFailure": {"type": "string", "description": "The end of the output when the submission last failed a check alone. The merge removes it."}
+        "Conflicts": {"type": "array", "items": {"type": "string"}, "description": "The paths of up to 16 files in which the work conflicted last, until it is merged."}
+        "FailsWith": {"type": "array", "items": {"type": "string"}, "description": "The ids of the tasks together with which it has failed the check, although each passed alone."}
+        "Used": {"$ref": "#/components/schemas/UsageTotalState", "description": "The usage of all the task's attempts and reviews, including `SoFar`."}
+        "SoFar": {"$ref": "#/components/schemas/UsageState", "description": "The usage that the running attempt has reported with TASK_RENEWED."}
+        "BudgetStart": {"$ref": "#/components/schemas/UsageState", "description": "The value of `Used.Usage` when an operator gave the task a new budget with TASK_REOPENED. The budget counts from there, or from zero if this is missing."}
+        "PastVerdicts": {"type": "array", "items": {"$ref": "#/components/schemas/PastVerdictState"}, "description": "The latest 6 verdicts on all the task's submissions, newest last."}
+        "Messages": {"type": "array", "items": {"$ref": "#/components/schemas/TaskMessageState"}, "description": "The latest 16 messages from people, newest last."}
+        "MessagesRead": {"type": "integer", "description": "The number of the last message that an agent has received. Missing means 0."}
+        "Request": {"$ref": "#/components/schemas/AgentInputRequestState", "description": "The latest request of the running attempt, from TASK_REQUEST_MADE. It is removed when the attempt ends."}
+        "Priority": {"type": "integer", "description": "How soon the task should begin, from 0, the most urgent, to 4. Missing means 2."}
+        "Order": {"type": "integer", "description": "Decides which task begins first, lowest first, if priorities and dependencies leave a tie. Missing means `Number` times 1048576."}
+        "Labels": {"type": "array", "items": {"type": "string"}, "description": "The labels that an agent's pool needs for the task. Nodes enforce only `role:NAME`, which assigns the task to that role of a council on the board."}
+        "Files": {"type": "array", "items": {"type": "string"}, "description": "The paths that the task will probably touch."}
+        "Origin": {"$ref": "#/components/schemas/PlanOriginState", "description": "The plan file that the task comes from."}
+        "PartOf": {"type": "string", "description": "The id of the goal whose plan has added the task."}
+        "AddedBy": {"type": "string", "description": "The principal of the agent that has added the task with TASKS_ADDED. Missing if no agent did."}
+        "Goal": {"$ref": "#/components/schemas/GoalState", "description": "Present if the task's result is a plan of further tasks, or the verification of a brief."}
+        "PullRequest": {"$ref": "#/components/schemas/PullRequestState", "description": "The task's latest pull request, from TASK_DELIVERED."}
+        "Handled": {"$ref": "#/components/schemas/HandledEventsState", "description": "The events of its pull request and its issue that were acted on. Naming one in `events` again is refused."}
+        "Issue": {"$ref": "#/components/schemas/IssueDetailsState", "description": "The details of the issue that the task comes from."}
+        "FreeRetries": {"type": "integer", "description": "Counts retries that were no failed attempts, such as after a conflict; missing means 0. At 30, the task becomes STUCK and the count starts again."}
+        "DelayCause": {"type": "string", "description": "The reason code of `Delay`, such as `target_broken`; any word may occur. Ignore it if `Delay` is empty."}
+        "Findings": {"type": "array", "items": {"$ref": "#/components/schemas/FindingState"}, "description": "What the worker has noticed about the submission, from TASK_DONE. No guard reads them."}
+        "Runs": {"type": "array", "items": {"$ref": "#/components/schemas/EvidenceRunState"}, "description": "How the worker has tested the submission, from TASK_DONE. No guard reads them."}
+        "Acceptance": {"type": "string", "description": "An operator's shell command that must fail before the work and pass after it."}
+        "ProposedAcceptance": {"type": "string", "description": "An acceptance command that only a planner has named. It is not run."}
+        "EarlierSummary": {"type": "string", "description": "The `Note` of a submission that was sent back, until the next submission."}
+        "Base": {"type": "string", "description": "A full commit hash, from TASK_DONE. The submission's change is the difference between it and `Commit`."}
+        "Change": {"type": "string", "description": "The id of the submission's change: 64 hex digits without a prefix (docs/reference/receipt-format.md#the-receipt-of-a-change)."}
+        "CarriedFrom": {"type": "string", "description": "The full hash of the first merge commit, if a rebuild of the target branch has changed `Merged`."}
+        "Taken": {"type": "array", "items": {"$ref": "#/components/schemas/TakenWorkState"}, "description": "The user's commits that have copies of the merged work, from WORK_LOCATED."}
+        "Unpushed": {"$ref": "#/components/schemas/UnpushedState", "description": "Present if the submission has not reached the shared remote, until TASK_PUSHED. It matters only while the task is DONE or ACCEPTED."}
+        "Removed": {"type": "boolean", "description": "True once TASKS_REMOVED has removed the task's texts after the retention period. It keeps its ids, outcome and commits, is finished, and cannot be reopened."}
+        "SubmittedAs": {"type": "string", "description": "The role of the member who made the submission, in a council on the board."}
+
+    RunningCheckState:
+      description: "Describes the check that a merger has started most recently. The record is removed when any check ends."
+      type: "object"
+      required: ["Purpose", "Tasks", "SinceMs", "UntilMs"]
+      properties:
+        "Purpose": {"type": "string", "description": "`batch`, `target`, `commits` or `diagnosis`, as for a finished check."}
+        "Tasks": {"type": "array", "items": {"type": "string"}, "description": "The ids of the tasks whose submissions are being checked."}
+        "SinceMs": {"type": "integer", "description": "The time of CHECK_STARTED, in ms since 1970."}
+        "UntilMs": {"type": "integer", "description": "When the check times out, in ms since 1970. If the merger has died, the check counts as over from then on."}
+
+    MergeWarningState:
+      description: "Holds a merger's warning for people. A board has at most one for each pair of code and task."
+      type: "object"
+      required: ["Code", "Text", "Advice", "Detail", "Task", "Commit", "SinceMs"]
+      properties:
+        "Code": {"type": "string", "description": "The reason code, such as `target_broken`; any word may occur. MERGE_WARNING_CLEARED names it as `code`."}
+        "Text": {"type": "string", "description": "What has happened."}
+        "Advice": {"type": "string", "description": "What a person should do, or empty."}
+        "Detail": {"type": "string", "description": "The output of a check or another command, or empty."}
+        "Task": {"type": "string", "description": "The id of the task that the warning is about. Empty if it is about the project."}
+        "Commit": {"type": "string", "description": "A full commit hash that distinguishes separate occurrences of the same warning, or empty."}
+        "SinceMs": {"type": "integer", "description": "When this occurrence was first recorded, in ms since 1970."}
+
+    RebuildAnswerState:
+      description: "Holds a person's choice of what a rebuild does with one commit of the target branch."
+      type: "object"
+      required: ["Commit", "Choice", "Task"]
+      properties:
+        "Commit": {"type": "string", "description": "The full hash of the task's merge commit, or of a commit that no merger has made."}
+        "Choice": {"type": "string", "description": "`keep` (the work stays on the target), `taken` (the user's branch has what they want of it), `redo` (leave it out and reopen the task) or `drop` (leave it out and drop the task)."}
+        "Task": {"type": "string", "description": "The id of the merged task. Empty for a commit that no merger has made."}
+
+    FollowingState:
+      description: "Records how the target branch follows the user's branch."
+      type: "object"
+      required: ["Branch", "Commit", "Version", "Requested", "Answers", "Replaced", "Removed"]
+      properties:
+        "Branch": {"type": "string", "description": "The name of the user's branch. Empty until BASE_FOLLOWED or TARGET_REBUILT sets it."}
+        "Commit": {"type": "string", "description": "The full hash of a commit of the user's branch that contains everything that the target branch has received from there, or empty."}
+        "Version": {"type": "integer", "description": "Counts BASE_FOLLOWED, WORK_LOCATED, TARGET_REBUILD_REQUESTED and TARGET_REBUILT. Each of them must send the current value as `version`."}
+        "Requested": {"type": "boolean", "description": "True from a person's TARGET_REBUILD_REQUESTED until TARGET_REBUILT."}
+        "Answers": {"type": "array", "items": {"$ref": "#/components/schemas/RebuildAnswerState"}, "description": "The person's choices for the requested rebuild, at most one for each commit."}
+        "Replaced": {"type": "array", "items": {"type": "string"}, "description": "The full hashes of the latest 16 tips of the target branch that rebuilds have replaced."}
+        "Removed": {"type": "array", "items": {"type": "string"}, "description": "The full hashes of the oldest commits below those tips that the user had removed from their branch."}
+
+    MergeQueueState:
+      description: "Records the state of the target branch and its checks. The queue itself consists of the accepted tasks."
+      type: "object"
+      required: ["Branch", "Commit", "Checks", "Running", "Flaky", "TargetFailure", "Foreign", "Discarded", "Resetting", "Resets"]
+      properties:
+        "Branch": {"type": "string", "description": "The name of the target branch. Empty until a merger has recorded it."}
+        "Commit": {"type": "string", "description": "The full hash of the commit at which the branch should point, or empty until a merger has recorded it. Send it as `previous` in TARGET_MOVED, TARGET_RESET and TARGET_REBUILT."}
+        "Checks": {"type": "array", "items": {"$ref": "#/components/schemas/CheckState"}, "description": "The latest 48 checks, newest last."}
+        "Running": {"anyOf": [{"$ref": "#/components/schemas/RunningCheckState"}, {"type": "null"}], "description": "The check of the latest CHECK_STARTED. Null once any check ends, or the commands change."}
+        "Flaky": {"type": "integer", "description": "The number of all flaky checks so far."}
+        "TargetFailure": {"type": "string", "description": "The end of the output if the target branch alone failed its last check, and otherwise empty. It is cleared when the branch moves or the commands change."}
+        "Foreign": {"type": "array", "items": {"type": "string"}, "description": "The full hashes of the latest 16 commits on the branch that no merger has made."}
+        "Discarded": {"type": "array", "items": {"type": "string"}, "description": "The full hashes of the latest 16 tips that a person has given up with TARGET_RESET."}
+        "Resetting": {"type": "boolean", "description": "True after a reset or rebuild, until a merger confirms with TARGET_MOVED that it has moved the branch."}
+        "Resets": {"type": "integer", "description": "The number of resets and rebuilds. Send it as `resets` in TARGET_MOVED and TARGET_REBUILT."}
+        "Warnings": {"type": "array", "items": {"$ref": "#/components/schemas/MergeWarningState"}, "description": "Up to 24 warnings from MERGE_WARNING_RAISED, newest last. Missing if there are none. Since statechart 6."}
+        "Following": {"$ref": "#/components/schemas/FollowingState", "description": "How the target follows the user's branch, since statechart 6. While it is missing, its version is 0."}
+
+    ProjectUsageState:
+      description: "Holds the usage of a project's agents, in total and for each recent day (in UTC) on which they worked."
+      type: "object"
+      required: ["Total", "Days"]
+      properties:
+        "Total": {"$ref": "#/components/schemas/UsageTotalState", "description": "All usage of the project, including that of days which are no longer listed."}
+        "Days": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/UsageTotalState"}, "description": "The usage on each of the latest 31 days that had any, by the date in UTC, such as `2026-01-31`."}
+
+    AgentPoolState:
+      description: "Describes a pool of agents of one kind and role, as it has announced itself with AGENTS_PRESENT."
+      type: "object"
+      required: ["Kind", "Role", "UntilMs", "Size", "Labels", "Available"]
+      properties:
+        "Kind": {"type": "string", "description": "The agents' program, such as `claude`."}
+        "Role": {"type": "string", "description": "`work` or `review`."}
+        "UntilMs": {"type": "integer", "description": "When the pool counts as gone unless it reports again, in ms since 1970."}
+        "Size": {"type": "integer", "description": "The number of agents in the pool."}
+        "Labels": {"type": "array", "items": {"type": "string"}, "description": "The pool's labels. Its agents take only tasks whose labels are all among these."}
+        "Available": {"type": "boolean", "description": "False while the agents wait for a login or for a usage limit to end."}
+
+    TasksState:
+      description: "Holds the board, whose tasks any agent of the project may take."
+      type: "object"
+      required: ["Phase", "Rules", "Entries"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN"]}
+        "Rules": {"$ref": "#/components/schemas/TaskRulesState", "description": "The board's branches, commands and limits."}
+        "Entries": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/BoardTaskState"}, "description": "All tasks by id, including finished ones. An id has 1 to 64 of a-z, 0-9 and inner hyphens."}
+        "Queue": {"$ref": "#/components/schemas/MergeQueueState", "description": "The target branch and its checks. Missing until something is recorded about them."}
+        "Usage": {"$ref": "#/components/schemas/ProjectUsageState", "description": "The usage of all attempts and reviews. Missing until one has ended or reported its usage."}
+        "FollowUps": {"type": "integer", "description": "How many tasks agents have added with TASKS_ADDED. Missing means 0."}
+        "Pools": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/AgentPoolState"}, "description": "The pools that have sent AGENTS_PRESENT, by the principal that signs for them, or missing if there are none. An expired pool may still be listed, so check `UntilMs`."}
+
+    RetentionPolicyState:
+      description: "Says how long records, idempotency keys and finished tasks stay on the nodes."
+      type: "object"
+      required: ["PeriodMs", "Archive"]
+      properties:
+        "PeriodMs": {"type": "integer", "description": "The retention period in milliseconds. 0 means forever."}
+        "Archive": {"type": "boolean", "description": "True if nothing is removed before it is in the archive."}
+
+    RemovedRecordsState:
+      description: "Says that a project's oldest records have been removed."
+      type: "object"
+      required: ["Seq", "Index", "StampMs", "HLC", "RecordHash", "Decision", "StateHash", "LedgerDigest"]
+      properties:
+        "Seq": {"type": "integer", "description": "The sequence number of the last removed record in the project. All earlier records are removed too."}
+        "Index": {"type": "integer", "description": "An upper bound for the log indexes of the removed records."}
+        "StampMs": {"type": "integer", "description": "An upper bound for the times of the removed records, in ms since 1970."}
+        "HLC": {"type": "string", "description": "An upper bound for the HLCs of the removed records, such as `2026-01-05T12:00:00.000+00:00#0`."}
+        "RecordHash": {"type": "string", "description": "The hash of the last removed record."}
+        "Decision": {"type": "string", "description": "The hash of the last removed Decision Record."}
+        "StateHash": {"type": "string", "description": "The project's state hash after the last removed record."}
+        "LedgerDigest": {"type": "string", "description": "The digest of the project's idempotency keys after the last removed record."}
+
+    ErasureState:
+      description: "Records who erased the project, and when."
+      type: "object"
+      required: ["By", "AtMs", "Index"]
+      properties:
+        "By": {"type": "string", "description": "The principal of the admin who signed PROJECT_ERASED."}
+        "AtMs": {"type": "integer", "description": "The time of the erasure, in ms since 1970."}
+        "Index": {"type": "integer", "description": "The log index of the erasure."}
+
+    RetentionState:
+      description: "Records a project's retention policy, and which of its data has been removed from the nodes."
+      type: "object"
+      required: ["Phase"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN", "ERASED"]}
+        "Policy": {"$ref": "#/components/schemas/RetentionPolicyState", "description": "The project's own policy, from RETENTION_SET. If it is missing, `Settings.Retention` of `@cluster` applies."}
+        "Removed": {"$ref": "#/components/schemas/RemovedRecordsState", "description": "How far RECORDS_REMOVED or PROJECT_ERASED has removed the records. Missing if none were removed."}
+        "Erasure": {"$ref": "#/components/schemas/ErasureState", "description": "The latest PROJECT_ERASED. Missing if the project was not erased."}
+
+    FinishedTaskState:
+      description: "Holds a council's task that was done when its plan ended."
+      type: "object"
+      required: ["Task", "Cycle", "PlanHash", "Delivered", "SinceMs"]
+      properties:
+        "Task": {"$ref": "#/components/schemas/TaskState", "description": "The task as it was in `Execution.Tasks`."}
+        "Cycle": {"type": "integer", "description": "The number of the plan's cycle, from 1."}
+        "PlanHash": {"type": "string", "description": "The `PlanHash` of that plan."}
+        "Delivered": {"type": "boolean", "description": "True if the plan ended with EXECUTION_NEXT_WINDOW, and false if an operator dropped it."}
+        "SinceMs": {"type": "integer", "description": "When the plan ended, in ms since 1970. The retention period counts from then."}
+
+    CycleResultState:
+      description: "Records the result of one cycle of a council that works on the task board."
+      type: "object"
+      required: ["Cycle", "PlanHash", "Outcome", "BeganMs", "EndedMs", "Planned", "Delivered", "Pending"]
+      properties:
+        "Cycle": {"type": "integer", "description": "The number of the cycle, from 1."}
+        "PlanHash": {"type": "string", "description": "The `PlanHash` of the cycle's plan."}
+        "Outcome": {"type": "string", "description": "`completed` (CYCLE_ENDED), `interrupted` (CYCLE_INTERRUPTED) or `dropped` (EXECUTION_PLAN_CHANGED)."}
+        "BeganMs": {"type": "integer", "description": "When the plan was locked, in ms since 1970."}
+        "EndedMs": {"type": "integer", "description": "When the cycle ended, in ms since 1970."}
+        "Planned": {"type": "integer", "description": "The number of tasks in the plan."}
+        "Delivered": {"type": "array", "items": {"$ref": "#/components/schemas/DeliveredWorkState"}, "description": "The work that the cycle has submitted."}
+        "Pending": {"type": "array", "items": {"type": "string"}, "description": "The ids of the tasks that were accepted, but that a later cycle will submit."}
+
+    CouncilResultsState:
+      description: "Holds the finished tasks of a council's earlier plans, from statechart 7 on."
+      type: "object"
+      required: ["Phase", "Entries", "Cycles", "Removed"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN"]}
+        "Entries": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/FinishedTaskState"}, "description": "The tasks by id. A task keeps its id until a later plan uses that id again, and is then called `ID@CYCLE`."}
+        "Cycles": {"type": "integer", "description": "The number of the last cycle that has ended, or 0. The `cycle` of CYCLE_PLAN_LOCKED is one more than this, or than the length of `Execution.History` if that is greater."}
+        "Removed": {"type": "integer", "description": "How many tasks RESULTS_REMOVED has removed after the retention period."}
+        "Ended": {"type": "array", "items": {"$ref": "#/components/schemas/CycleResultState"}, "description": "The results of the latest 64 cycles of a council on the board, newest last. Missing if there are none."}
+
+    HlcLastState:
+      description: "Holds the HLC, signer and idempotency key of the last applied proposal. Later proposals must be ordered after it."
+      type: "object"
+      required: ["HLC", "Signer", "IdemKey"]
+      properties:
+        "HLC": {"type": "string", "description": "The proposal's HLC, such as `2026-01-05T12:00:00.000+00:00#0`, or that of the start of 1970 if there was none. Make the `hlc` of the next proposal later."}
+        "Signer": {"type": "string", "description": "The principal that signed the proposal. Empty if there was none."}
+        "IdemKey": {"type": "string", "description": "The proposal's idempotency key. Empty if there was none."}
+
+    Identity:
+      description: "Describes a registered key."
+      type: "object"
+      required: ["Name", "Roles", "Projects", "Revoked"]
+      properties:
+        "Name": {"type": "string", "description": "The key's name for people. It need not be unique."}
+        "Roles": {"type": "array", "items": {"type": "string"}, "description": "Any of `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `registrar`, `proposer:<region>`, `proposer:*`, `provider:<kind>` and `provider:*`. An invitation has `invitation` and `grants:<role>`."}
+        "Projects": {"type": "array", "items": {"type": "string"}, "description": "The ids of the projects in which the roles apply, possibly with `@cluster`. Empty means all projects."}
+        "Revoked": {"type": "boolean", "description": "True once the key is revoked. It cannot be registered again."}
+        "ExpiresMs": {"type": "integer", "description": "When an invitation expires, in ms since 1970. Missing for every other key."}
+        "UsedBy": {"type": "string", "description": "The principal that has joined with this invitation. Missing until INVITATION_ACCEPTED, and for other keys."}
+        "RegisteredBy": {"type": "string", "description": "For an invited key, the principal of its invitation; for that key's agents, the invited key. Otherwise missing."}
+        "Retired": {"type": "boolean", "description": "True if the key was revoked because its node left the cluster, and otherwise missing. Its facts still count."}
+
+    IdentitiesState:
+      description: "Holds the registered identities, by principal."
+      type: "object"
+      required: ["Phase", "Entries"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN"]}
+        "Entries": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/Identity"}, "description": "All keys, including revoked ones, by principal: `hmmm:pubkey:ed25519:` and 64 lower-case hex digits."}
+
+    FeatureFlagState:
+      description: "Holds the value of a feature flag."
+      type: "object"
+      required: ["Value", "ExpiresMs"]
+      properties:
+        "Value": {"type": "string", "description": "`legacy`, `shadow` or `swoosh` for a route, `on` or `off` for `bypass`, and `accepted` for `clocks`."}
+        "ExpiresMs": {"type": "integer", "description": "When the value expires, in ms since 1970, or 0 for never. An expired flag stays in the state."}
+
+    FlagsState:
+      description: "Holds the routing and bypass flags."
+      type: "object"
+      required: ["Phase", "Values"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN"]}
+        "Values": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/FeatureFlagState"}, "description": "The flags that were ever set, by name. FLAG_SET sets `route.council`, `route.ingestion`, `route.execution` and `bypass`, and CLOCK_ACCEPTED sets `clocks`."}
+
+    SettingsState:
+      description: "Holds the cluster's settings that differ from their defaults."
+      type: "object"
+      required: ["Phase", "Values"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN"]}
+        "Values": {"type": "object", "additionalProperties": true, "description": "The values by the setting's name (docs/reference/settings.md). A missing setting has its default."}
+        "Retention": {"$ref": "#/components/schemas/RetentionPolicyState", "description": "The policy for projects that have none of their own, from CLUSTER_RETENTION_SET. Missing means forever."}
+        "AcceptedGaps": {"type": "array", "items": {"type": "array", "items": {"type": "integer"}}, "description": "Recent spans of time that no leader has observed, each as `[start, end]` in ms since 1970, or missing. Admins have accepted them with TIME_GAPS_ACCEPTED, so they count toward the age of records."}
+
+    ClusterMemberState:
+      description: "Describes a voting node of the cluster."
+      type: "object"
+      required: ["Incarnation", "Rejoined"]
+      properties:
+        "Incarnation": {"type": "string", "description": "The id of the node's store that its peers accept. For a node of the genesis, it is empty until the node's store is first replaced."}
+        "Rejoined": {"type": "integer", "description": "How often MEMBER_REJOINED has accepted the node with a new store."}
+        "Host": {"type": "string", "description": "The host name or IP address at which its peers reach the node. Missing for a node of the genesis."}
+        "Port": {"type": "integer", "description": "The node's peer port, not its HTTP port. Missing for a node of the genesis."}
+
+    NewMemberState:
+      description: "Describes a node that a membership change adds: the address of its peer port, and its key."
+      type: "object"
+      required: ["Host", "Port", "Principal"]
+      properties:
+        "Host": {"type": "string", "description": "The host name or IP address at which its peers reach the node."}
+        "Port": {"type": "integer", "description": "The node's peer port, not its HTTP port."}
+        "Principal": {"type": "string", "description": "The principal of the node's key, which MEMBER_CHANGE_SEALED registers."}
+
+    MemberChangeState:
+      description: "Describes a change of the cluster's members that is in progress."
+      type: "object"
+      required: ["Members", "Adding", "Removing", "BegunAt", "SealedAt"]
+      properties:
+        "Members": {"type": "array", "items": {"type": "string"}, "description": "The names of all members after the change, sorted. They are the keys of `ready` in MEMBER_CHANGE_SEALED."}
+        "Adding": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/NewMemberState"}, "description": "The nodes that the change adds, by name."}
+        "Removing": {"type": "array", "items": {"type": "string"}, "description": "The names of the nodes that the change removes, sorted."}
+        "BegunAt": {"type": "integer", "description": "The log index at which the change began. Send it as `begun_at` to seal, finish or cancel the change."}
+        "SealedAt": {"type": "integer", "description": "The log index at which the new members took over, or 0 until MEMBER_CHANGE_SEALED."}
+
+    MembersState:
+      description: "Holds the cluster's voting nodes, and the number of their current configuration."
+      type: "object"
+      required: ["Phase", "ConfigEpoch", "Nodes"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN"]}
+        "ConfigEpoch": {"type": "integer", "description": "The number of the current configuration, from 1. MEMBER_CHANGE_SEALED increases it."}
+        "Nodes": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/ClusterMemberState"}, "description": "The voting nodes, by name."}
+        "Change": {"$ref": "#/components/schemas/MemberChangeState", "description": "The change in progress. Present from MEMBER_CHANGE_BEGUN until it is finished or cancelled."}
+        "Seals": {"type": "array", "items": {"type": "integer"}, "description": "The log index at which each earlier configuration ended, oldest first. Missing if there was none."}
+        "Retired": {"type": "object", "additionalProperties": {"type": "integer"}, "description": "Maps each node name that may never be used again to the log index at which the node was removed, or at which its addition was cancelled. Missing if there are none."}
+
+    ActiveChartState:
+      description: "Identifies the chart, and so the rules, that apply to the next log entry."
+      type: "object"
+      required: ["Phase", "ChartHash", "Version"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN"]}
+        "ChartHash": {"type": "string", "description": "The active statechart's hash (`sha256-` and 64 hex digits). Send it as `chart_hash` in BOOT_CONFIGURED."}
+        "Version": {"type": "string", "description": "The active statechart's version, such as `9`. CHART_ACTIVATED changes it."}
+
+    LedgerHorizonsState:
+      description: "Holds the pruning horizon of each project."
+      type: "object"
+      required: ["Phase", "Horizons"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN"]}
+        "Horizons": {"type": "object", "additionalProperties": {"type": "integer"}, "description": "The log index of `before_index` in the latest LEDGER_PRUNED, by project id; a missing project means 0. Idempotency keys that were applied before it may be used again."}
+
+    RolloutState:
+      description: "Holds the current plan for the rollout from WHOOSH to SWOOSH, and whether it is halted."
+      type: "object"
+      required: ["Phase", "Sign", "Value", "Source"]
+      properties:
+        "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN"]}
+        "Sign": {"type": "string", "description": "The name of the measurement that has halted the rollout, such as a key of the plan's `stop`, or `missing data`. It is set from ROLLOUT_HALTED until ROLLOUT_PLANNED, and otherwise empty."}
+        "Value": {"type": "string", "description": "The measured value as text, which need not be a number. Empty unless the rollout is halted."}
+        "Source": {"type": "string", "description": "The source of the measurement, such as `p99_ms`. Empty unless the rollout is halted."}
+        "Plan": {"type": "object", "additionalProperties": true, "description": "The inputs of the latest ROLLOUT_PLANNED, with their snake_case names, or missing. The next plan needs a higher `number`."}
+        "PlannedMs": {"type": "integer", "description": "The time of the latest ROLLOUT_PLANNED, in ms since 1970. Missing without a plan."}
+
+    Regions:
+      description: "The regions of a project, or of `@cluster`. A response has those that were asked for and are in use"
+      type: "object"
+      properties:
+        "Meta": {"$ref": "#/components/schemas/MetaState", "description": "What the project is for. Its phase is `ABSENT` or `CREATED`."}
+        "Lifecycle": {"$ref": "#/components/schemas/LifecycleState", "description": "The project as a whole. Its phase is `BOOT`, `PROJECT_LIFECYCLE`, `EXECUTION` or `TERMINATED`."}
+        "Boot": {"$ref": "#/components/schemas/BootState", "description": "The license check at the start. Its phase is `UNINITIALIZED`, `LICENSE_CHECK` or `LICENSED`."}
+        "Ingestion": {"$ref": "#/components/schemas/IngestionState", "description": "The project's content. Its phase is `DISCOVER`, `FETCH`, `VALIDATE`, `INDEX` or `READY`."}
+        "Council": {"$ref": "#/components/schemas/CouncilState", "description": "The council and its election. Its phase is `PLAN_ROLES`, `ELECT`, `TOOLING_SYNC` or `READY`."}
+        "Environment": {"$ref": "#/components/schemas/EnvironmentState", "description": "The project's assets. Its phase is `ALLOCATE`, `PROVISION`, `HEALTHCHECK`, `READY` or `DEGRADED`."}
+        "Execution": {"$ref": "#/components/schemas/ExecutionState", "description": "The council's cycle. Its phase is `IDLE`, `PLAN`, `WORK`, `REVIEW` or `REVERB`."}
+        "License": {"$ref": "#/components/schemas/LicenseState", "description": "The current license. Its phase is `NONE`, `ACTIVE`, `GRACE` or `EXPIRED`."}
+        "Pause": {"$ref": "#/components/schemas/PauseState", "description": "An operator's pause of the whole project. Its phase is `RUNNING` or `PAUSED`."}
+        "Recovery": {"$ref": "#/components/schemas/RecoveryState", "description": "Whether the council has lost its quorum. Its phase is `STEADY` or `RECOVERY`."}
+        "Policy": {"$ref": "#/components/schemas/PolicyState", "description": "The quarantine and its findings. Its phase is `CLEAR` or `QUARANTINED`."}
+        "Tasks": {"$ref": "#/components/schemas/TasksState", "description": "The task board, always in the phase `OPEN`. Missing until the project first uses it."}
+        "Retention": {"$ref": "#/components/schemas/RetentionState", "description": "What is kept and removed. Its phase is `OPEN` or `ERASED`. Missing until the project first uses it."}
+        "Results": {"$ref": "#/components/schemas/CouncilResultsState", "description": "The results of earlier cycles, always in the phase `OPEN`. Missing until the project first uses it."}
+        "Epoch": {"type": "object", "additionalProperties": {"type": "integer"}, "description": "How many transitions have set each region's phase, even to the same one, by its name, such as `Council`. A missing name means 0."}
+        "HLCLast": {"$ref": "#/components/schemas/HlcLastState", "description": "The last proposal that was applied to the project."}
+        "Identities": {"$ref": "#/components/schemas/IdentitiesState", "description": "The registered keys and their roles."}
+        "Flags": {"$ref": "#/components/schemas/FlagsState", "description": "The flags of the rollout from WHOOSH, and an admin's acceptance of the clocks."}
+        "Settings": {"$ref": "#/components/schemas/SettingsState", "description": "The settings that differ from their defaults, and the cluster's retention policy."}
+        "Members": {"$ref": "#/components/schemas/MembersState", "description": "The voting nodes, and any change to them that is in progress."}
+        "Chart": {"$ref": "#/components/schemas/ActiveChartState", "description": "The active statechart."}
+        "Ledgers": {"$ref": "#/components/schemas/LedgerHorizonsState", "description": "How far the idempotency keys of each project have been pruned."}
+        "Rollout": {"$ref": "#/components/schemas/RolloutState", "description": "The plan of the rollout from WHOOSH, and whether it is halted."}
+        "Control": {"description": "Derive the flags Paused, Degraded and Recovering from the phases of the project's regions.", "type": "object", "properties": {"Paused": {"type": "boolean"}, "Degraded": {"type": "boolean"}, "Recovering": {"type": "boolean"}}}
+
+    LicenseFactBody:
+      description: "Reports the cluster's license, from the license server KACHING or from a file. Its subject is the `cluster_id` of `GET /health`. A node may report it, and so may a key with the role `provider:license` or `provider:*` that is not limited to projects. With the status `active`, the guard `license_active` passes until `valid_until` or `expires_at`, whichever is earlier. The leader then proposes BOOT_LICENSE_GRANTED for new projects, and LICENSE_RENEWED for those in GRACE or EXPIRED. After `denied` or `suspended`, it proposes LICENSE_EXPIRED at once, which stops all work. Such a denial holds until a newer fact arrives, even after `expires_at`. In every other case the leader proposes LICENSE_GRACE, and LICENSE_EXPIRED when the grace period ends."
+      type: "object"
+      required: ["license_id", "status", "valid_until"]
+      properties:
+        "license_id": {"type": "string", "maxLength": 4096, "description": "The license authority's id for the license. It appears in the reasons that guards give."}
+        "status": {"type": "string", "maxLength": 4096, "description": "`active`, `grace`, `suspended`, `expired` or `denied`. `denied` means that the server has refused the license, not that it failed to respond."}
+        "valid_until": {"type": "integer", "description": "When the license ends, in ms since 1970."}
+        "grace_until": {"type": "integer", "description": "The end of a grace period that the authority grants, in ms since 1970, or 0. It can only lengthen the period that the setting `license_grace_ms` gives."}
+        "features": {"type": "array", "items": {"type": "string", "maxLength": 128}, "description": "The names of the licensed features. No guard reads them."}
+        "max_nodes": {"type": ["integer", "null"], "description": "The licensed number of nodes, or null if the license names none. It is not enforced."}
+        "token_fingerprint": {"type": "string", "maxLength": 4096, "description": "The SHA-256 of KACHING's token as 64 hex digits without a prefix, or empty. No guard reads it."}
+      additionalProperties: false
+
+    LicenseFact:
+      type: "object"
+      required: ["kind", "body"]
+      properties:
+        "kind": {"type": "string", "enum": ["license"]}
+        "body": {"$ref": "#/components/schemas/LicenseFactBody"}
+
+    BeatFactBody:
+      description: "Reports one beat of BACKBEAT, whose phase decides which windows are open. Its subject is the word `backbeat`. A node may report it, and so may a key with the role `provider:beat` or `provider:*` that is not limited to projects. The guards `window_open` and `new_window` read it if the setting `window_source` is `backbeat`. The `phase` `plan` or `execute` opens the time classes plan, work and reverb. `review` opens only review, and any other word opens none. The current window is unknown from `expires_at`, or `beat_stale_after_beats` beats after `observed_at` if that is earlier. Deadlines in beats use the newest fact however old it is, and with any `window_source`."
+      type: "object"
+      required: ["cluster_id", "beat_index", "downbeat", "phase", "deadline_at", "tempo_mbpm", "window_id"]
+      properties:
+        "cluster_id": {"type": "string", "maxLength": 4096, "description": "BACKBEAT's name for its own cluster, which is not SWOOSH's cluster id. No guard reads it."}
+        "beat_index": {"type": "integer", "description": "The number of the beat. The deadlines in beats of plans and claims are compared with it."}
+        "downbeat": {"type": "boolean", "description": "True for the first beat of a bar. No guard reads it."}
+        "phase": {"type": "string", "maxLength": 4096, "description": "The phase of the beat: `plan`, `execute` or `review`."}
+        "deadline_at": {"type": "integer", "description": "When `phase` ends, in ms since 1970. From then on, every time class is closed until the next fact."}
+        "tempo_mbpm": {"type": "integer", "description": "The tempo in thousandths of a beat per minute: 60000 is one beat a second. With 0 or less, no window opens."}
+        "window_id": {"type": "string", "maxLength": 4096, "description": "The id of the current window, which proposals then send as their `window_id`."}
+      additionalProperties: false
+
+    BeatFact:
+      type: "object"
+      required: ["kind", "body"]
+      properties:
+        "kind": {"type": "string", "enum": ["beat"]}
+        "body": {"$ref": "#/components/schemas/BeatFactBody"}
+
+    BarReportFactBody:
+      description: "Holds BACKBEAT's report on the latest bar, which is a group of beats. Its subject is the word `backbeat`, so that only one report is kept. A node may report it, and so may a key with the role `provider:bar_report` or `provider:*` that is not limited to projects. If the setting `window_source` is `backbeat`, the guard `window_open` takes it as proof that the window has ended. Transitions of the time class reverb then need not wait for a beat of the next window. The guard reads only `window_id`, for as long as the fact is stored, even after `expires_at`."
+      type: "object"
+      required: ["window_id", "from_beat", "to_beat"]
+      properties:
+        "window_id": {"type": "string", "maxLength": 4096, "description": "The id of the window that has ended. It is compared with `Execution.ActiveWindowID`."}
+        "from_beat": {"type": "integer", "description": "The index of the bar's first beat."}
+        "to_beat": {"type": "integer", "description": "The index of the bar's last beat, inclusive."}
+        "agents_reporting": {"type": "integer", "description": "How many agents reported to BACKBEAT during the bar."}
+        "on_time_reviews": {"type": "integer", "description": "BACKBEAT's count of the reviews that were on time."}
+        "help_promises_fulfilled": {"type": "integer", "description": "BACKBEAT's count of the promises of help that were fulfilled."}
+        "secret_rotations_ok": {"type": "boolean", "description": "Whether BACKBEAT reports the rotations of secrets as successful. The default is `true`."}
+        "drift_ms": {"type": "integer", "description": "BACKBEAT's `tempo_drift_ms`, rounded to whole milliseconds. It may be negative."}
+      additionalProperties: false
+
+    BarReportFact:
+      type: "object"
+      required: ["kind", "body"]
+      properties:
+        "kind": {"type": "string", "enum": ["bar_report"]}
+        "body": {"$ref": "#/components/schemas/BarReportFactBody"}
+
+    PolicyFactBody:
+      description: "Reports the version and hash of the leader's policy for secrets. Its subject is the word `policy`. The leader reports it by itself. A key with the role `provider:policy` or `provider:*` that is not limited to projects may report it too. No guard or automatic transition reads it, and it changes no policy. In `GET /health`, each node shows whether its own policy agrees with the stored fact, even after `expires_at`."
+      type: "object"
+      required: ["version", "policy_hash"]
+      properties:
+        "version": {"type": "string", "maxLength": 4096, "description": "The version that the policy states."}
+        "policy_hash": {"type": "string", "maxLength": 4096, "description": "The hash of the policy: `sha256-` and 64 lower-case hex digits."}
+      additionalProperties: false
+
+    PolicyFact:
+      type: "object"
+      required: ["kind", "body"]
+      properties:
+        "kind": {"type": "string", "enum": ["policy"]}
+        "body": {"$ref": "#/components/schemas/PolicyFactBody"}
+
+    FindingFactBody:
+      description: "Reports a scanner's finding in one version of a project's content. Its subject is the content hash, spelled exactly as in `Ingestion.Candidate`, so it applies to every project with that content. Only one finding is kept for each hash, so report the most severe. A node may report it, and so may a key with the role `provider:finding` or `provider:*` that is not limited to projects. Until `expires_at`, the guard `content_clear` refuses INGESTION_VALIDATED for that content if the severity blocks, unless the finding is in `Policy.Released` or `Policy.Allowed`. The fact does not quarantine a project, which takes INGESTION_REJECTED, and it does not affect content that is already validated."
+      type: "object"
+      required: ["rule", "severity"]
+      properties:
+        "rule": {"type": "string", "maxLength": 4096, "description": "The name of the scanner's rule that has matched."}
+        "severity": {"type": "string", "maxLength": 4096, "description": "Usually `low`, `medium`, `high`, `critical` or `quarantine`. Every word blocks except `none`, `info`, `informational`, `note`, `negligible`, `low`, `minor`, `warning`, `moderate` and `medium`, in upper or lower case."}
+        "location": {"type": "string", "maxLength": 4096, "description": "Where the value was found, such as `path:line`, or empty."}
+        "value_hash": {"type": "string", "maxLength": 4096, "description": "A hash of the value, as `sha256-` and 64 lower-case hex digits; never the value itself. A released finding is recognised by `rule` and this hash, or by `rule` and `location` if this is empty."}
+        "policy_version": {"type": "string", "maxLength": 4096, "description": "The version of the policy that the scanner used, or empty. No guard reads it."}
+      additionalProperties: false
+
+    FindingFact:
+      type: "object"
+      required: ["kind", "body"]
+      properties:
+        "kind": {"type": "string", "enum": ["finding"]}
+        "body": {"$ref": "#/components/schemas/FindingFactBody"}
+
+    ToolFactBody:
+      description: "Reports the result of probing an MCP server. Its subject is the tool's name, as a key of `pins` in COUNCIL_TOOLING_SYNCED. A node may report it, and so may a key with the role `provider:tool` or `provider:*` that is not limited to projects. The guard `tools_green` refuses that transition unless each pinned tool is reachable and matches its pin. The fact counts until `expires_at`, and only while it is younger than the setting `tool_age_ms`, or `tool_age_beats` while beats arrive. A later fact does not change the phase of a council that is READY. Until a day after any such fact expires, the guard `tools_pinned_or_unneeded` refuses empty `pins`, unless an operator signs or the council was last ready without tools."
+      type: "object"
+      required: ["reachable", "version"]
+      properties:
+        "reachable": {"type": "boolean", "description": "Whether the server can be used. The leader's probe reports true once the server's responses have stayed the same for the setting `tool_dwell_ms`."}
+        "version": {"type": "string", "maxLength": 4096, "description": "The version that the server reports. It is compared with the version or range of the pin."}
+        "tools_hash": {"type": "string", "maxLength": 4096, "description": "The hash of the names, descriptions and schemas of the server's tools, as `sha256-` and 64 lower-case hex digits, or empty. If the pin has a part after `#`, it must equal that."}
+        "name": {"type": "string", "maxLength": 4096, "description": "The name that the server reports, which may differ from the subject. No guard reads it."}
+        "protocol_version": {"type": "string", "maxLength": 4096, "description": "The version of MCP that the server speaks, or empty. No guard reads it."}
+        "detail": {"type": "string", "maxLength": 4096, "description": "Why the server does not count as reachable, or empty."}
+      additionalProperties: false
+
+    ToolFact:
+      type: "object"
+      required: ["kind", "body"]
+      properties:
+        "kind": {"type": "string", "enum": ["tool"]}
+        "body": {"$ref": "#/components/schemas/ToolFactBody"}
+
+    CapacityFactBody:
+      description: "Reports how many units are free for the assets of environments. Its subject is the pool's name. Guards read only the pool `default`, for every project. A node may report it, and so may a key with the role `provider:capacity` or `provider:*` that is not limited to projects. The guard `capacity_available` refuses ENVIRONMENT_CAPACITY_ALLOCATED unless an unexpired fact has enough free units. Until a day after `expires_at`, the guard `assets_present_or_unneeded_v2` lets only an operator skip the allocation, by proposing ENVIRONMENT_HEALTHY in the phase ALLOCATE."
+      type: "object"
+      required: ["units_free"]
+      properties:
+        "units_free": {"type": "integer", "description": "The free capacity, 0 or more, in the same unit as the `units` of assets. An allocation does not reduce it; only a newer fact does."}
+      additionalProperties: false
+
+    CapacityFact:
+      type: "object"
+      required: ["kind", "body"]
+      properties:
+        "kind": {"type": "string", "enum": ["capacity"]}
+        "body": {"$ref": "#/components/schemas/CapacityFactBody"}
+
+    HealthFactBody:
+      description: "Reports the health of a project's environment. Its subject is the project id. A node may report it, and so may a key with the role `provider:health` or `provider:*`. A key that is limited to projects may report only on those. It counts until `expires_at`. While it is green, the guard `no_fault_reported` allows ENVIRONMENT_HEALTHY, for which a project with assets needs such a fact. Once content is pinned, the leader proposes that transition in HEALTHCHECK and DEGRADED, and in READY if the content has changed, unless an operator has taken the environment out of service. While it is amber or red, the guard `unhealthy_or_operator` allows ENVIRONMENT_DEGRADED, which the leader proposes in HEALTHCHECK and READY. The expiry of a fact does not degrade an environment."
+      type: "object"
+      required: ["status"]
+      properties:
+        "status": {"type": "string", "maxLength": 4096, "description": "`green`, `amber` or `red`. `amber` and `red` have the same effect."}
+        "detail": {"type": "string", "maxLength": 4096, "description": "What is wrong, as text for people, or empty."}
+      additionalProperties: false
+
+    HealthFact:
+      type: "object"
+      required: ["kind", "body"]
+      properties:
+        "kind": {"type": "string", "enum": ["health"]}
+        "body": {"$ref": "#/components/schemas/HealthFactBody"}
+
+    AgentFactBody:
+      description: "Reports that an agent is present. Its subject is the agent's principal, or `whoosh:<id>` if a node reports an agent that has no key. A node may report it, and so may a key with the role `provider:agent` or `provider:*`; the role `agent` is not enough. A key that is limited to projects may report only keys that are limited to some or all of those projects, including itself. The agent is present until `expires_at`, whatever the body says. The guards `elected_council_below_quorum` and `quorate_or_formed` count the present members of a council whose `Council.Formation` is null. During execution, the leader proposes EXECUTION_QUORUM_LOST if they are no majority, and CONTROL_RECOVERED once they are. So the members of such a council must keep reporting. In a council on the board that the nodes elect, the guard `seat_vacant` lets another agent claim the seat of a member whose fact has expired. During an election, the leader releases the claim of an absent agent that has no key. The fact does not extend the claim to a task."
+      type: "object"
+      required: ["name"]
+      properties:
+        "name": {"type": "string", "maxLength": 128, "description": "The name that the agent gives itself."}
+        "capabilities": {"type": "array", "items": {"type": "string", "maxLength": 128}, "maxItems": 64, "description": "What the agent can do, in its own words. No guard reads them."}
+        "endpoint": {"type": "string", "maxLength": 512, "description": "The base URL of the agent's HTTP server, as `http(s)://host:port`, or empty. The leader sends offers of open roles there, if its configuration allows the address."}
+        "multiaddrs": {"type": "array", "items": {"type": "string", "maxLength": 512}, "maxItems": 16, "description": "The agent's libp2p multiaddresses, best first."}
+        "transport": {"type": "string", "maxLength": 128, "description": "The transport that the agent prefers, or empty."}
+        "certificate_hash": {"type": "string", "maxLength": 128, "description": "The hash of the agent's certificate, in any form, or empty. Nodes pass it on, and do not check it."}
+        "status": {"type": "string", "maxLength": 128, "description": "The status that the agent reports, in its own words. It does not affect whether the agent is present."}
+      additionalProperties: false
+
+    AgentFact:
+      type: "object"
+      required: ["kind", "body"]
+      properties:
+        "kind": {"type": "string", "enum": ["agent"]}
+        "body": {"$ref": "#/components/schemas/AgentFactBody"}
+
+    Observation:
+      description: "A kind of fact with its body, which explains the subject"
+      oneOf:
+        - {"$ref": "#/components/schemas/LicenseFact"}
+        - {"$ref": "#/components/schemas/BeatFact"}
+        - {"$ref": "#/components/schemas/BarReportFact"}
+        - {"$ref": "#/components/schemas/PolicyFact"}
+        - {"$ref": "#/components/schemas/FindingFact"}
+        - {"$ref": "#/components/schemas/ToolFact"}
+        - {"$ref": "#/components/schemas/CapacityFact"}
+        - {"$ref": "#/components/schemas/HealthFact"}
+        - {"$ref": "#/components/schemas/AgentFact"}
+
+    Fact:
+      description: "Holds the JSON body of `POST /admin/facts`, which is a signed observation of the outside world. The cluster keeps only the newest fact for each kind and subject, whoever has reported it. A fact no longer counts once its provider's key is revoked, unless that happened because a node left the cluster."
+      type: "object"
+      required: ["kind", "subject", "observed_at", "seq", "expires_at", "body", "provider"]
+      properties:
+        "kind": {"description": "`license`, `beat`, `bar_report`, `policy`, `finding`, `tool`, `capacity`, `health` or `agent`.", "enum": ["license", "beat", "bar_report", "policy", "finding", "tool", "capacity", "health", "agent"]}
+        "subject": {"type": "string", "description": "What the fact is about, as the description of its kind defines it: 1 to 200 characters other than NUL. A wrong subject may be accepted, and the fact then has no effect."}
+        "observed_at": {"type": "integer", "description": "When the observation was made, in ms since 1970. It may be ahead of the cluster's clock by at most the setting `max_skew_ms`, and behind it by at most the setting `<kind>_age_ms`."}
+        "seq": {"type": "integer", "description": "A number from 0 that orders facts with the same `observed_at`. The pair of `observed_at` and `seq` must be greater than that of the stored fact of this kind and subject."}
+        "expires_at": {"type": "integer", "description": "When the fact expires, in ms since 1970. There is no value for \"never\": with 0 it has already expired."}
+        "body": {"description": "The observation, with the fields of its `kind`. Unknown fields are refused."}
+        "provider": {"type": "string", "description": "The principal of the key that signs. It needs the role `provider:<kind>` or `provider:*`."}
+        "gathered_term": {"type": ["integer", "null"], "description": "Leave it out. Only the leader sets it, to its Raft term, so that the fact is refused in any other term."}
+        "signature": {"type": ["string", "null"], "description": "The provider's Ed25519 signature, in base64url without padding (docs/reference/signatures.md#what-is-signed)."}
+      additionalProperties: false
+      allOf: [{"$ref": "#/components/schemas/Observation"}]

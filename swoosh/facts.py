@@ -87,7 +87,8 @@ class BeatFact(Body, frozen=True):
     """The number of the beat. The deadlines in beats of plans and claims are compared with it."""
     downbeat: bool
     """True for the first beat of a bar. No guard reads it."""
-    phase: Text  # plan | execute | review
+    phase: Text
+    """The phase of the beat: ``plan``, ``execute`` or ``review``."""
     deadline_at: int
     """When ``phase`` ends, in ms since 1970. From then on, every time class is closed until the next fact."""
     tempo_mbpm: int

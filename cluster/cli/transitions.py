@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterator
+from functools import cache
+from importlib.resources import files
 from typing import Any
 
 import click
@@ -49,6 +51,7 @@ def build_transition_details(transition: Transition) -> dict[str, Any]:
     """Collect the details that a caller needs in order to propose a transition."""
     kind = INPUTS[transition.inputs]
     required = {field.encode_name for field in msgspec.structs.fields(kind) if field.required}
+    schema = _read_api_schemas()[f"{transition.name.title().replace('_', '')}Inputs"]
     return {
         "name": transition.name,
         "why": transition.why,
@@ -59,11 +62,17 @@ def build_transition_details(transition: Transition) -> dict[str, Any]:
         "time_class": transition.window,
         "guards": transition.guards,
         "about_inputs": " ".join((inspect.getdoc(kind) or "").partition("\n\n")[0].split()),
+        "example": schema["examples"][0],
         "inputs": {
-            name: {"type": text, "required": name in required}
+            name: {"type": text, "required": name in required, "description": schema["properties"][name]["description"]}
             for name, text in describe_type_shape(kind, with_added_fields=True).items()
         },
     }
+
+
+@cache
+def _read_api_schemas() -> Any:
+    return msgspec.json.decode(files("cluster").joinpath("http/openapi.json").read_bytes())["components"]["schemas"]
 
 
 def _build_transition_row(shown: dict[str, Any]) -> tuple[str, ...]:
@@ -84,6 +93,8 @@ def _iter_detail_rows(shown: dict[str, Any]) -> Iterator[tuple[str, str]]:
         yield "inputs", shown["about_inputs"]
     for name, member in shown["inputs"].items():
         yield from _iter_input_rows(name, member["type"], "" if member["required"] else ", optional")
+        yield "", member["description"]
+    yield "example", canonical.encode(shown["example"]).decode()
 
 
 def _iter_input_rows(name: str, shape: Any, remark: str = "") -> Iterator[tuple[str, str]]:

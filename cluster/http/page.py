@@ -24,7 +24,7 @@ from swoosh.outcome import Code
 routes = web.RouteTableDef()
 
 STATIC_FOLDER = files("cluster.http").joinpath("static")
-_MANUAL_MEDIA_TYPES = {"md": "text/markdown"} | dict.fromkeys(("txt", "json", "py", "yaml"), "text/plain")
+_MANUAL_MEDIA_TYPES = {"md": "text/markdown"} | dict.fromkeys(("txt", "json", "py", "ts", "yaml"), "text/plain")
 """The manual consists of its pages, and of the text files to which they link, such as test vectors."""
 MEDIA_TYPES = page_files.MEDIA_TYPE_BY_EXTENSION | _MANUAL_MEDIA_TYPES
 STATIC_FILES = {

@@ -10,11 +10,12 @@ from docs.generate.commands import render_commands_page
 from docs.generate.configuration import render_configuration_page
 from docs.generate.ecosystems import render_ecosystems_page
 from docs.generate.facts import render_facts_page
+from docs.generate.fields import render_types_page
 from docs.generate.findings import render_findings_page
 from docs.generate.limits import render_limits_page
 from docs.generate.llms import render_llms_txt
 from docs.generate.metrics import render_metrics_page
-from docs.generate.openapi import read_openapi, render_openapi_json
+from docs.generate.openapi import parse_openapi, render_openapi_json, render_openapi_yaml
 from docs.generate.paths import DOCS
 from docs.generate.refusal_codes import render_codes_page
 from docs.generate.routes import render_routes_page
@@ -31,10 +32,12 @@ def render_files() -> dict[str, str]:
 
     The picture is left out, because each release of Graphviz draws it differently. Tests compare its source instead.
     """
-    chart, api = packaged_chart(), read_openapi()
+    description = render_openapi_yaml()
+    chart, api = packaged_chart(), parse_openapi(description)
     return {
         "../cluster/http/openapi.json": render_openapi_json(api),
         "../llms.txt": render_llms_txt(),
+        "openapi.yaml": description,
         "reference/commands.md": render_commands_page(),
         "reference/configuration.md": render_configuration_page(),
         "reference/ecosystems.md": render_ecosystems_page(),
@@ -46,6 +49,7 @@ def render_files() -> dict[str, str]:
         "reference/routes.md": render_routes_page(api),
         "reference/settings.md": render_settings_page(),
         "reference/statechart.md": render_statechart_page(chart),
+        "reference/types.md": render_types_page(),
         PICTURE_SOURCE: render_dot(chart),
     }
 

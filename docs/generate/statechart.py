@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import inspect
+import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-import msgspec
-
 import swoosh.all_rules  # noqa: F401  (registers what the chart names)
 from docs.generate.docstrings import read_summary
+from docs.generate.fields import render_fields
 from docs.generate.markdown import format_code_list, render_page, render_table
+from docs.generate.schemas import build_schemas, to_pascal_case
 from swoosh import state
-from swoosh.catalog import CHOICES, GUARDS, INPUTS
+from swoosh.catalog import CHOICES, GUARDS
 from swoosh.chart import Chart, Statechart, Transition
 
 _INTRODUCTION = """\
@@ -69,8 +70,9 @@ def render_statechart_page(chart: Chart) -> str:
         "## Transitions of a project\n",
         "Each entry shows the change of phase, the roles that may sign the transition, its guards and its inputs.",
         "The role `proposer` stands for `proposer:<region>` or `proposer:*`. A guard is explained where it first",
-        "appears. `swoosh transitions NAME` describes the inputs, and `swoosh explain NAME --project ID` shows what",
-        "the step would change.\n",
+        "appears. A name like `Ingestion.ContentHash` is a field of [the state](types.md), and `Tasks.Entries[task]`",
+        "is the entry that the input `task` names. The examples' hashes and signatures are made up.",
+        "`swoosh explain NAME --project ID` shows what a step would change.\n",
         "Two guards run before those that an entry lists. The second runs only for steps that need a window:\n",
         *_explain_guard("authorised"),
         *_explain_guard("window_open"),
@@ -99,7 +101,7 @@ def _render_regions(statechart: Statechart) -> str:
 
 def _describe_region(kind: type[Any]) -> str:
     """Return the summary of a region, without its reference to the design brief."""
-    return re.sub(r"Brief §\d+ \w+[.:] | \(Brief §\d+\)", "", read_summary(kind))
+    return re.sub(r"Brief §\d+ \w+[.:] | \(Brief §[^)]+\)", "", read_summary(kind))
 
 
 def _format_phase(initial: str, final: Sequence[str], phase: str) -> str:
@@ -145,13 +147,11 @@ def _render_transition_details(transition: Transition, guard_anchors: dict[str, 
             yield f"- [`{name}`](#{guard_anchors[name]})"
         else:
             yield from _explain_guard(name)
-    kind = INPUTS[transition.inputs]
-    fields = msgspec.structs.fields(kind)
-    if fields:
-        needed = ", ".join(f"`{field.encode_name}`" for field in fields if field.required)
-        optional = ", ".join(f"`{field.encode_name}`" for field in fields if not field.required)
-        names = "; ".join(filter(None, (needed, optional and f"optional {optional}")))
-        yield f"- Inputs {names}"
+    if (inputs := build_schemas()[f"{to_pascal_case(transition.name)}Inputs"])["properties"]:
+        yield f"- Inputs, such as `{json.dumps(inputs['examples'][0], ensure_ascii=False)}`"
+        yield from (f"  {line}" for line in render_fields(inputs))
+    else:
+        yield "- No inputs: `{}`"
     if transition.entry:
         collection, input_name = transition.entry
         path = f"{transition.region}.{collection}".title()

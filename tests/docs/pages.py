@@ -1,6 +1,7 @@
 """The hand-written pages, and the content of their code blocks."""
 
 import re
+from itertools import pairwise
 from pathlib import Path
 
 from tests.helpers.source_tree import ROOT
@@ -20,3 +21,11 @@ def blocks(page: str | Path, language: str) -> list[str]:
     """The text of each block of this language, by page below docs/."""
     found = FENCED.findall((DOCS / page).read_text(encoding="utf-8"))
     return [re.sub(rf"^{indent}", "", code, flags=re.MULTILINE) for indent, kind, code in found if kind == language]
+
+
+def read_programs(page: Path) -> list[tuple[str, str]]:
+    """Return each Python program of a page that is followed by its output, together with that output."""
+    pairs = pairwise(FENCED.findall(page.read_text(encoding="utf-8")))
+    found = [(code, output) for (_, kind, code), (_, after, output) in pairs if (kind, after) == ("python", "text")]
+    assert found, f"{page} has no programs"
+    return found

@@ -6,25 +6,15 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
-from itertools import pairwise
 from pathlib import Path
 
 import pytest
 
 from chaos.live import LiveCluster
-from tests.docs.pages import DOCS, FENCED
+from tests.docs.pages import DOCS, read_programs
 from tests.docs.sections import read_section_blocks
-from tests.helpers.source_tree import ROOT
 
 PAGES = [DOCS / "clients.md", DOCS / "reference" / "signatures.md", Path(__file__).with_name("sdk_programs.md")]
-
-
-def read_programs(page: Path) -> list[tuple[str, str]]:
-    """Return each Python program of a page that is followed by its output, together with that output."""
-    pairs = pairwise(FENCED.findall(page.read_text(encoding="utf-8")))
-    found = [(code, output) for (_, kind, code), (_, after, output) in pairs if (kind, after) == ("python", "text")]
-    assert found, f"{page} has no programs"
-    return found
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +22,6 @@ def directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Where the programs start: `my-cluster` is a running cluster of one node."""
     home = tmp_path_factory.mktemp("sdk")
     cluster = LiveCluster.create_on_free_ports(home / "my-cluster", nodes=1)
-    (home / "statechart.yaml").symlink_to(ROOT / "statechart.yaml")
     try:
         cluster.start()
         asyncio.run(cluster.wait_until_ready())

@@ -147,7 +147,8 @@ def _fields(schema: Any, at: str, required: str) -> Iterator[str]:
     if "$ref" in schema:
         yield f"{at}: {schema['$ref'].rpartition('/')[2]}"
         return
-    kinds = schema.get("type", "any")
+    takes_anything = required == NEEDS and schema.keys() == {"description"}
+    kinds = ["any", "object", "null"] if takes_anything else schema.get("type", "any")
     yield from (f"{at}: {kind}" for kind in ([kinds] if isinstance(kinds, str) else kinds))
     yield from (f"{at}: {json.dumps(value)}" for value in [*schema.get("enum", []), schema.get("const")] if value)
     for way in ("allOf", "oneOf", "anyOf"):

@@ -19,6 +19,7 @@ import pytest
 
 from chaos.live import BackgroundProgram, find_free_base_port
 from cluster.http.page import MANUAL_FILES
+from tests.docs.pages import read_programs
 from tests.system.conftest import Start
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -123,6 +124,11 @@ def test_the_sample_finishes_whatever_python3_is(installed: Path, start: Start, 
     sample.wait_for_log_pattern("The sample is finished: 6 tasks merged", 500)
     sample.wait_for_log_pattern("(?s)3 of 4 criteria met.*4 of 4 criteria met")
     assert sample.interrupt() == 0 and "Traceback" not in sample.read_log()
+
+
+def test_the_reducer_works_as_a_library_with_an_own_guard(installed: Path, tmp_path: Path) -> None:
+    [(program, shown)] = read_programs(ROOT / "docs/reference/reducer.md")
+    assert run(installed / "python", "-c", program, cwd=tmp_path) == shown
 
 
 def test_mcp_needs_no_extra(installed: Path, tmp_path: Path) -> None:

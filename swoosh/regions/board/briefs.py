@@ -37,16 +37,20 @@ Evidence = Annotated[str, Meta(min_length=1, max_length=limits.CRITERION_EVIDENC
 
 @inputs
 class BriefText(Inputs, frozen=True):
-    """Gives the whole text of the brief ``task``.
-
-    ``outside`` says that a stranger may have written it. With ``auto_accept``, most of its plans need no approval.
-    """
+    """Gives the whole text of a brief."""
 
     task: str
+    """The brief's id on the board: 1 to 64 of a-z, 0-9 and inner hyphens. Choose an unused one for ``BRIEF_ADDED``, and
+    send its key in ``Tasks.Entries`` for ``BRIEF_REVISED``."""
     title: Text
+    """The brief's title, as free text."""
     text: Body = ""
+    """The whole brief below its title, as free text. A revision must change the title or the text."""
     outside: bool = False
+    """Whether a stranger may have written the brief. Once true, it stays true in later revisions."""
     auto_accept: bool = False
+    """Whether most of the brief's plans need no approval. Each revision sets it again, and it must be false if
+    ``outside`` is true."""
 
     def __post_init__(self) -> None:
         check_task_ids("task", self.task)
@@ -56,11 +60,15 @@ class BriefText(Inputs, frozen=True):
 
 @inputs
 class NewBrief(BriefText, frozen=True):
-    """Gives a new brief, from a ``file`` or the issue at ``source``. A ``checklist`` is only read, and not planned."""
+    """Gives a council a new design brief."""
 
     file: Path | None = None
+    """The path of the file from which you read the brief, or null if there is none."""
     checklist: bool = False
+    """Whether the brief lists its own tasks, which you add with ``TASKS_ADDED``. It is then only read, and neither
+    planned nor verified."""
     source: OptionalText = ""
+    """The address of the issue from which you read the brief. Empty means none."""
 
 
 @guard
@@ -137,12 +145,17 @@ def accepted_brief_unedited(c: Context[editing.EditedTask | editing.RevisionsWit
 
 
 class CriterionInput(Inputs, frozen=True):
-    """Proposes a criterion. ``Criterion`` explains the fields, but ``tasks`` are only those of the same plan."""
+    """Proposes a criterion: one thing that can be observed once the brief is met."""
 
     id: str
+    """An id of your choice, unique in the brief: 1 to 64 of a-z, 0-9 and inner hyphens."""
     text: CriterionText
+    """What can be observed, as free text."""
     quote: CriterionText
+    """One unbroken passage that asks for it, copied from the brief or from an answer, message or verdict about the
+    brief. White space, emphasis and quotation marks may differ."""
     tasks: Annotated[tuple[str, ...], Meta(max_length=limits.PROPOSED_TASKS_MAX)] = ()
+    """The ids of the tasks for this criterion, only from ``proposal`` in the same inputs."""
 
     def __post_init__(self) -> None:
         check_task_ids("id", self.id)
@@ -155,19 +168,26 @@ def _convert_criteria(sent: Sequence[CriterionInput]) -> tuple[Criterion, ...]:
 
 @inputs
 class BriefPlan(Inputs, frozen=True):
-    """Proposes a plan for one ``revision`` of the brief ``task``: all its criteria, new tasks, and tasks to ``drop``.
-
-    Each of these lists may be empty. ``holds`` says why only a person may accept the plan.
-    """
+    """Proposes a plan for one revision of a brief. Each of its lists may be empty."""
 
     task: str
+    """The id of the brief that you have claimed: a key of ``Tasks.Entries``."""
     revision: Count
+    """The revision that you planned for. Copy it from ``Tasks.Entries[task].Goal.Brief.Revision``."""
     criteria: tuple[CriterionInput, ...] = ()
+    """All criteria of the brief, at most 50. Repeat those of ``Tasks.Entries[task].Goal.Brief.Criteria`` that should
+    stay."""
     proposal: goals.TaskDrafts = ()
+    """The new tasks that you propose. They are added when the plan is accepted."""
     drop: Dependencies = ()
+    """The ids of the tasks to drop, from ``Tasks.Entries[task].Goal.Added``. Each must be ``OPEN`` or ``STUCK``, and
+    never have been claimed."""
     holds: SubmissionNotes = ()
+    """The reasons why only a person may accept the plan, as free text. Empty if you have none."""
     note: OptionalText = ""
+    """The planner's summary, as free text."""
     attempt: attempts.AttemptReport | None = None
+    """Your report about the attempt that ends here, or null for none."""
 
 
 @guard
@@ -222,11 +242,14 @@ def _record_submission(c: Context[BriefPlan | BriefVerificationWithBasis], task:
 
 
 class CriterionResultInput(Inputs, frozen=True):
-    """Answers the criterion ``id`` with ``met``, ``unmet`` or ``cannot_tell``, and says what was run or read."""
+    """Gives a verifier's result for one criterion."""
 
     id: str
+    """The criterion's ``Id``, copied from the brief's ``Goal.Brief.Criteria``."""
     verdict: str
+    """Your verdict: ``met``, ``unmet`` or ``cannot_tell``. Only ``unmet`` opens the brief for another plan."""
     evidence: Evidence
+    """What you ran or read, as free text."""
     basis: str | UnsetType = UNSET
     """Says whether the transcript shows that the verifier ``tried`` this, only ``read`` it, or done ``nothing``."""
     source: CriterionText | UnsetType = UNSET
@@ -242,18 +265,24 @@ class CriterionResultInput(Inputs, frozen=True):
 
 @inputs
 class BriefVerificationWithBasis(Inputs, frozen=True):
-    """Reports how far ``commit`` meets a ``revision`` of the brief that ``task`` verifies.
-
-    ``missed`` proposes criteria for what the brief asks for, the commit lacks, and no criterion covers.
-    """
+    """Reports how far a commit meets one revision of a brief."""
 
     task: str
+    """The id of the verification task that you have claimed, not that of the brief. The brief's entry in
+    ``Tasks.Entries`` has it in ``Goal.Brief.VerificationTask``."""
     revision: Count
+    """The revision that you verified. Copy ``Goal.Brief.Revision`` from the brief's entry in ``Tasks.Entries``."""
     commit: str
+    """The full git hash of the commit that you examined, which has the brief's merged work."""
     results: tuple[CriterionResultInput, ...]
+    """Exactly one result for each of the brief's ``Goal.Brief.Criteria``."""
     missed: tuple[CriterionInput, ...] = ()
+    """New criteria that you propose for what the brief asks for, the commit lacks, and no criterion covers. A brief may
+    have 50 criteria in total."""
     note: OptionalText = ""
+    """The verifier's summary, as free text."""
     attempt: attempts.AttemptReport | None = None
+    """Your report about the attempt that ends here, or null for none."""
     notes: Annotated[tuple[Text, ...], Meta(max_length=limits.VERIFIER_NOTES_MAX)] = ()
     """Holds what the verifier has told the user at the end of each of its runs. The default is ``note``."""
     denied: Annotated[tuple[CriterionText, ...], Meta(max_length=limits.VERIFIER_DENIALS_MAX)] = ()

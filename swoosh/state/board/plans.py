@@ -17,16 +17,14 @@ The distance leaves room to place other tasks between them.
 
 
 class PlanOrigin(StateValue, frozen=True):
-    """Names the plan file that a task comes from.
-
-    ``Phase`` is the name of the task's phase in that file, or empty. It is not a phase of the statechart.
-    """
+    """Names the plan file that a task comes from."""
 
     file: str
     """The path of the plan file."""
     digest: str = ""
     """An opaque hash of the task's text in the file when task and file were last synchronised, or empty."""
     phase: str = ""
+    """The name of the task's phase in that file, or empty. It is not a phase of the statechart."""
     withdrawn: bool = False
     """True if the file no longer lists the task. If such a task is dropped, that happened because of the file, and not
     by a person's decision."""

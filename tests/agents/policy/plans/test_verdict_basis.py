@@ -16,7 +16,7 @@ COMMANDS = (
     "# it's a probe\npython - <<'END'\nimport shop\nEND",
     "printf 'a\\n' | ./notes add",
     "node probe.js",
-    "sed -n 1,80p src/tax.py; cat Makefile; git show HEAD:docs/api.md",
+    "sed -n 1,80p src/tax.py; cat Makefile; git show HEAD:notes/api.md",
     f"echo curl {URL}/echoed; echo ./invented",
     f"cat > result.json <<END\ncurl {URL}/written\nEND\npython -m json.tool result.json",
 )
@@ -58,7 +58,7 @@ def test_a_command_counts_also_if_it_is_shortened(source):
 
 
 @pytest.mark.parametrize(
-    "source", ["src/orders.py:12", "tax.py", "Makefile", "docs/api.md", "src/voucher.py", COMMANDS[8]]
+    "source", ["src/orders.py:12", "tax.py", "Makefile", "notes/api.md", "src/voucher.py", COMMANDS[8]]
 )
 def test_a_file_is_only_read(source):
     assert basis_of(source) == "read"
