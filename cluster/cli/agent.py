@@ -185,7 +185,7 @@ def agent(
     from cluster.agents.home import RepositoryHome, find_repository_home
     from cluster.agents.interfaces import RepositoryError, SandboxMode
     from cluster.agents.local.cluster_member import ClusterAccess, CouncilMemberRunner
-    from cluster.agents.local.databases import confirm_shared_databases
+    from cluster.agents.local.databases import prepare_for_workspaces
     from cluster.agents.local.forge_use import set_up_forge_token
     from cluster.agents.local.readiness import check_agent_readiness
     from cluster.agents.policy.status.usage import format_money_only_budget_warning
@@ -195,7 +195,6 @@ def agent(
     from cluster.agents.runner.start import AgentTeam, run_agents
     from cluster.agents.workspace.sandbox import choose_sandbox_mode, get_default_sandbox_mode
     from cluster.agents.workspace.settings import WorkspaceOptions
-    from cluster.agents.workspace.teardown import Teardowns
     from cluster.runtime.clock import SystemClock
     from swoosh.state import AttemptRole
 
@@ -240,10 +239,14 @@ def agent(
 
         async def run_team(home: RepositoryHome) -> bool:
             prefix = f"{home.read_membership().project}: " if access else ""
-            WorkspaceOptions(variables, teardown).store(home)
             confirm = ask_yes_or_no if is_user_present() and not access else None
-            await confirm_shared_databases(home, lambda text: print_message(prefix + text), confirm)
-            await Teardowns(home, SystemClock()).retry_failed()
+            await prepare_for_workspaces(
+                home,
+                WorkspaceOptions(variables, teardown),
+                SystemClock(),
+                lambda text: print_message(prefix + text),
+                confirm,
+            )
             launcher = AgentProcessLauncher(
                 adapter,
                 home.folder / "logs",

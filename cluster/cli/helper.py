@@ -7,9 +7,11 @@ from __future__ import annotations
 from pathlib import Path
 
 import click
+from msgspec import UnsetType
 
 from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.cli.agent import check_timeout_option
+from cluster.cli.agent_options import env_option, teardown_option
 from cluster.cli.command_key import KEY_FILE_META_KEY
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
@@ -28,6 +30,8 @@ from swoosh.state import ForgeKind
 @click.option("--project", "projects", multiple=True, help="Serve only this project; repeatable. Default: all.")
 @click.option("--except", "excluded", multiple=True, hidden=True, help="For `swoosh dev`: the project of its sample.")
 @check_timeout_option
+@teardown_option
+@env_option
 @click.option(
     "--sandbox",
     type=click.Choice([mode.value for mode in SandboxMode]),
@@ -55,6 +59,8 @@ def helper(
     projects: tuple[str, ...],
     excluded: tuple[str, ...],
     check_timeout: float,
+    teardown: str | UnsetType | None,
+    variables: dict[str, str] | UnsetType,
     sandbox: str,
     forge: bool,
     kind: str | None,
@@ -71,6 +77,7 @@ def helper(
     from cluster.agents.credentials import FORGE_CREDENTIALS
     from cluster.agents.forges.tokens import ForgeTokenMissing, TokenFinder, hide_forge_tokens
     from cluster.agents.workspace.sandbox import choose_sandbox_mode
+    from cluster.agents.workspace.settings import WorkspaceOptions
     from cluster.worker.helper import ForgeAccess, Helper, HelperSettings
 
     if forge and kind:
@@ -94,7 +101,9 @@ def helper(
                 "The token goes to whatever host a project names. To prevent that, name your forge with --forge-api."
             )
         mode = await choose_sandbox_mode(SandboxMode(sandbox), SandboxMode.OFF, print_message)
-        settings = HelperSettings(projects, check_timeout, mode, access, excluded)
+        settings = HelperSettings(
+            projects, check_timeout, mode, access, excluded, WorkspaceOptions(variables, teardown)
+        )
         async with connection.create_client(key) as client:
             await run_until_first_ends(
                 catch_stop_signals(), Helper(client, iter_project_rows, settings, SystemClock(), print_message).run()
