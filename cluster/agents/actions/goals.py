@@ -69,7 +69,9 @@ class MarkCriterionUnmet(BoardAction, frozen=True):
             raise InvalidActionInput(f"the reason may have {most:,} characters; shorten it")
         outcome = await sender.board.mark_criterion_unmet(self.task, self.criterion, reason, idem_key=sender.idem_key)
         return ActionResult(
-            outcome, f"{self.criterion} is unmet. The council plans it again, with your reason.", self.task
+            outcome,
+            f"The criterion {self.criterion} is unmet. The council plans it again, with your reason.",
+            self.task,
         )
 
 
