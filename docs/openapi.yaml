@@ -659,8 +659,9 @@ paths:
         "200": {$ref: "#/components/responses/ProbeHolds"}
         "400": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/ProbeFails"}
-    head: {tags: [health], operationId: headLive, security: [{}], responses: *probe}
+    head: {tags: [health], operationId: headLive, summary: The same probe without a body, security: [{}], responses: *probe}
     options: &options
+      summary: The methods of this probe
       tags: [health]
       security: [{}]
       responses: {"200": {description: The allowed methods, headers: {Allow: {schema: {type: string}}}}}
@@ -675,17 +676,17 @@ paths:
         - {name: max_lag, in: query, schema: {type: integer, minimum: 0}, description: "How many log entries the node may be behind the leader"}
         - {name: X-Swoosh-Cluster, in: header, schema: {type: string}, description: "Fail unless the node belongs to the cluster with this id. `/leader` and `/follower` read it too"}
       responses: *probe
-    head: {tags: [health], operationId: headReady, security: [{}], responses: *probe}
+    head: {tags: [health], operationId: headReady, summary: The same probe without a body, security: [{}], responses: *probe}
     options: *options
 
   /leader:
     get: {tags: [health], operationId: leader, summary: "A probe that passes if this node is the leader", security: [{}], responses: *probe}
-    head: {tags: [health], operationId: headLeader, security: [{}], responses: *probe}
+    head: {tags: [health], operationId: headLeader, summary: The same probe without a body, security: [{}], responses: *probe}
     options: *options
 
   /follower:
     get: {tags: [health], operationId: follower, summary: "A probe that passes if this node follows a leader", security: [{}], responses: *probe}
-    head: {tags: [health], operationId: headFollower, security: [{}], responses: *probe}
+    head: {tags: [health], operationId: headFollower, summary: The same probe without a body, security: [{}], responses: *probe}
     options: *options
 
   /wal:
@@ -2349,13 +2350,9 @@ components:
           additionalProperties: false
         checkpoint: {$ref: "#/components/schemas/Health/properties/checkpoint"}
         halted: {$ref: "#/components/schemas/Health/properties/halted"}
-        joining:
-          type: array
-          description: The nodes that a change of members is adding. They have the data, but no vote yet
-          items: {$ref: "#/components/schemas/Members/properties/members/items"}
         members:
           type: array
-          items:
+          items: &member
             type: object
             required: [id, reachable, lag, agrees, role, term, commit_index, applied_index, cluster_hash, certificate_until, version, trouble]
             properties:
@@ -2392,6 +2389,10 @@ components:
                   needs_free_bytes: {type: [integer, "null"], description: "While it waits for disk space, how much must be free"}
                 additionalProperties: false
             additionalProperties: false
+        joining:
+          type: array
+          description: The nodes that a change of members is adding. They have the data, but no vote yet
+          items: *member
       additionalProperties: false
 
     Condition:

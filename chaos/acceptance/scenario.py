@@ -22,7 +22,7 @@ from chaos.live.servers import Authority, Sink
 from chaos.live.tools import require
 from chaos.whoosh_traffic import scenario as whoosh_traffic
 from cluster.chaos.checker.recording import HistoryJournal
-from cluster.chaos.plan import FaultKind, FaultStep, Plan
+from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, Plan
 from cluster.chaos.programs import ExpectationFailed
 from cluster.chaos.result import ChaosResult, RunVerdict, judge_chaos_run
 from cluster.chaos.run import inject_faults_and_observe, run_callers_in_background
@@ -139,7 +139,9 @@ class _Run:
 
     async def _inject_faults(self) -> None:
         await self._await_next("EXECUTION_NEXT_WINDOW")
-        await self._nemesis.run_steps([FaultStep(do=FaultKind.KILL, to="leader"), *load("rolled-back-disk").steps])
+        await self._nemesis.run_steps(
+            [FaultStep(do=FaultKind.KILL, to=FaultTarget.LEADER), *load("rolled-back-disk").steps]
+        )
         print("  the license server is slow, and then denies the license", flush=True)
         self._kaching.delay_seconds = SLOW_LICENSE_SECONDS
         await self._await_license_phase("GRACE")
@@ -153,10 +155,10 @@ class _Run:
         await self._await_next("EXECUTION_QUORUM_LOST")
         self._are_members_present = True
         await self._await_next("CONTROL_RECOVERED")
-        await self._nemesis.run_steps([FaultStep(do=FaultKind.STOP_TOOL_SERVER, to="leader")])
+        await self._nemesis.run_steps([FaultStep(do=FaultKind.STOP_TOOL_SERVER, to=FaultTarget.LEADER)])
         for count in range(self._accepted.total(), self._wanted, 2_000):
             await self._wait_until(lambda: self._accepted.total() >= count)  # noqa: B023
-            await self._nemesis.run_steps([FaultStep(do=FaultKind.KILL, to="any")])
+            await self._nemesis.run_steps([FaultStep(do=FaultKind.KILL, to=FaultTarget.ANY)])
         await self._wait_until(lambda: self._accepted.total() >= self._wanted and self._has_covered_all_regions())
 
     def _has_covered_all_regions(self) -> bool:

@@ -20,7 +20,7 @@ from cluster.agents.policy.text import format_count_with_noun, format_name_list
 from cluster.cli.dev_cluster import kill_leader
 from cluster.cli.dev_folder import DEV_NODE_COUNT
 from cluster.cli.dev_sample import DevSampleProject
-from cluster.cli.inspect import ClusterHealthSurvey
+from cluster.cli.health_survey import ClusterHealthSurvey
 from cluster.cli.node_survey import SURVEY_INTERVAL_SECONDS, fetch_health_of_cluster_nodes
 from cluster.cli.questions import is_user_present
 from cluster.cli.top import capture_key_presses

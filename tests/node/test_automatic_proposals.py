@@ -129,6 +129,19 @@ async def test_an_expired_license_starts_grace_and_a_new_one_ends_it() -> None:
 # --- what a person signed ---------------------------------------------------------------------------------------------
 
 
+async def test_projects_in_recovery_or_degraded_are_counted_until_that_ends() -> None:
+    house = House()
+    house.drive(lambda regions: regions.execution.phase == "WORK")
+    await house.health("red")
+    await house.run(LATER)
+    assert house.proposer.recovering_projects == house.proposer.degraded_projects == {"default"}
+    for member in house.solo.regions().council.members:
+        house.solo.fact("agent", member.principal, {"name": member.agent})
+    await house.health("green")
+    await house.run(LATER)
+    assert house.proposer.recovering_projects == house.proposer.degraded_projects == set()
+
+
 async def test_an_operator_takes_a_healthy_environment_out_of_service_and_puts_it_back() -> None:
     house = House()
     house.drive(lambda regions: regions.environment.phase == "HEALTHCHECK")

@@ -67,6 +67,15 @@ func TestAStaleDecisionIsRefusedUnlessItMayBeResubmitted(t *testing.T) {
 	equal(t, "index", again.Index, first.Index)
 }
 
+func TestAMissingWindowIsFilledIn(t *testing.T) {
+	ctx, client := newProject(t, "window", "b")
+	hash := "sha256-" + strings.Repeat("a", 64)
+	inputs := object{"content_hash": hash, "member_set_hash": hash, "environment_hash": hash}
+	_, err := client.Propose(ctx, Proposal{Project: "window", Transition: "EXECUTION_BEGUN", Inputs: inputs})
+	equal(t, "an unready project", outcome(nil, err), "GUARD_REJECTED")
+	equal(t, "the window is missed", strings.Contains(fmt.Sprint(err), "names no window"), false)
+}
+
 func TestAWrongClockOrClusterIDIsCorrected(t *testing.T) {
 	ctx, client := newProject(t, "wrong", "b")
 	for task, offset := range map[string]time.Duration{"fast": time.Hour, "slow": -time.Hour} {
