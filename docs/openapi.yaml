@@ -25,6 +25,11 @@ info:
     response is 429 with `Retry-After` in seconds, and nothing is stored. In an array, each proposal is refused
     separately. A node sends at most 50 of these refusals per second, and delays further ones for up to `Prefer: wait`.
 
+    **One node.** With the header `X-Swoosh-To-Node: ID`, any node passes a request on to the node with that id, which
+    checks it as its own. That works for `/admin/…`, `/health…`, `/members`, `/metrics`, `/outboxes`, `/projects`,
+    `/rejections`, `/snapshots`, `/state` and `/wal`. The response is 404 for an unknown id, 501 if that node's release
+    is too old, and 503 if it cannot be reached. `X-Swoosh-Node` says who has answered.
+
     **Cached reads.** A read with `Cache-Control: max-age=1` may get the response that another reader got less than a
     second ago. It never gets one from before its `min_index`, or from before the current leader was elected. A
     `max-age` above 2 counts as 2.

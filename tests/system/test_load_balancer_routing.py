@@ -49,14 +49,14 @@ async def balancer(nodes, start, tmp_path):
         yield await asyncio.to_thread(start, Haproxy.of_nodes(tmp_path, [str(each.make_url("")) for each in servers]))
 
 
-async def ask(method, url):
-    async with aiohttp.request(method, url) as response:
+async def ask(method, url, headers=None):
+    async with aiohttp.request(method, url, headers=headers) as response:
         return await response.text()
 
 
-async def wait_until_served_by(names, method, url):
+async def wait_until_served_by(names, method, url, headers=None):
     async with asyncio.timeout(30):
-        while {await ask(method, url) for _ in range(6)} != set(names):
+        while {await ask(method, url, headers) for _ in range(6)} != set(names):
             await asyncio.sleep(0.05)
 
 
@@ -85,6 +85,14 @@ async def test_a_node_that_is_not_ready_finishes_its_requests_and_gets_no_more(n
     assert await write == "a"
     nodes[0].is_ready = True
     await wait_until_served_by("abc", "GET", balancer.url)
+
+
+async def test_a_request_for_one_node_reaches_it_even_if_it_is_not_ready(nodes, balancer):
+    nodes[1].is_ready = False
+    await wait_until_served_by("ac", "GET", balancer.url)
+    for url in (balancer.url, balancer.leader_url):
+        await wait_until_served_by("b", "POST", url, {"X-Swoosh-To-Node": "node-2"})
+    await wait_until_served_by("abc", "GET", balancer.url, {"X-Swoosh-To-Node": "unlisted"})
 
 
 async def test_a_request_at_a_frozen_node_ends_before_its_timeout(nodes, balancer):

@@ -13,6 +13,7 @@ from chaos.live.outside import Haproxy
 from chaos.live.tools import unpacked
 from cluster.chaos.programs import UnsupportedOnMachine, find_free_base_port, find_free_port
 from tests.helpers.needs import needs
+from tests.system.conftest import create
 
 pytestmark = pytest.mark.timeout(400)
 WITHOUT_RELAY = "bd511b5f"
@@ -62,6 +63,18 @@ async def test_commands_reach_each_node_and_name_one_that_is_down(cluster, tmp_p
                 return (response.status, response.headers.get("Connection")) == (503, "close")
 
         await cluster.wait_for("the last node to let its callers go", is_let_go)
+
+
+@pytest.mark.extended
+async def test_a_key_is_enough_for_a_backup_and_an_erasure_with_restricted_reads(found, tmp_path):
+    cluster = found("--windows", "always_open")
+    cluster.start(environment={"SWOOSH_HTTP_READERS": "keys"})
+    await cluster.wait_until_ready()
+    await create(cluster, "atlas")
+    async with behind_service(cluster) as (_, run):
+        await run("snapshot", "save", tmp_path / "backup.snap", signed=True)
+        await run("close-project", "atlas", "--reason", "done", "--yes", "--key", cluster.keys / "operator.pem")
+        assert sorted((await run("erase", "atlas", "--yes", signed=True))["nodes"]) == sorted(cluster.nodes)
 
 
 @pytest.mark.extended
