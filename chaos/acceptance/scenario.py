@@ -28,7 +28,6 @@ from cluster.chaos.result import ChaosResult, RunVerdict, judge_chaos_run
 from cluster.chaos.run import inject_faults_and_observe, run_callers_in_background
 from cluster.config import packaged_chart
 from swoosh.client import ClientError
-from swoosh.proposal import CLUSTER
 
 CALLERS, LOST_SHARE = 12, 0.03
 LICENSE_MS, PRESENCE_MS, SLOW_LICENSE_SECONDS = 8_000, 5_000, 10.0
@@ -117,8 +116,6 @@ class _Run:
         cluster.append_config_section("[log]\nkeep_entries = 1000000")
         cluster.start()
         await cluster.wait_until_ready()
-        async with cluster.open_client("admin") as admin:
-            await admin.propose("SETTING_SET", project=CLUSTER, inputs={"name": "tool_dwell_ms", "value": 0})
         crowd = Crowd(
             cluster, journal, CALLERS, self._nemesis.seed, moves=AllRegionMoves(cluster), lost_share=LOST_SHARE
         )
