@@ -19,7 +19,7 @@ from chaos.bench.nodes import Nodes
 from chaos.bench.ratios import compute_median_interval
 from chaos.bench.systems import ETCD, SWOOSH, medians
 from chaos.bench.warm_servers import System, start_warm_servers
-from chaos.bench.workloads import BALANCED_AGENTS, SPREAD_AGENTS, WORKLOADS, Route
+from chaos.bench.workloads import BALANCED_AGENTS, SPREAD_AGENTS, WORKLOADS, Route, Workload
 from chaos.live.tools import LAST_RELEASE, lacks, unpacked
 from chaos.output import markdown_table
 
@@ -56,18 +56,26 @@ async def run(rounds: int, seconds: float, directory: Path) -> Rounds:
         print(f"Some figures are not measured: {reason}", flush=True)
     found: dict[str, dict[str, list[Figures]]] = {}
     for workload in WORKLOADS if lacks("haproxy") else (*WORKLOADS, BALANCED_AGENTS, SPREAD_AGENTS):
-        print(f"CPU time: {workload.title}", flush=True)
         nodes = partial(Nodes, trusts_proxy=workload.route is not Route.LEADER)
         systems: dict[str, System] = {SWOOSH: nodes, LAST_RELEASE: partial(nodes, version=release)}
         if not etcd.missing():
             systems[ETCD] = etcd.Etcd
-        row = found[workload.title] = {name: [] for name in systems}
-        async with start_warm_servers(systems, workload, directory) as started:
-            for number in range(rounds):
-                for name, servers in reversed(started.items()) if number % 2 else started.items():
-                    async with servers.connect_callers() as requests:
-                        row[name].append(await measure_until_answered(requests, servers.peer.pids, seconds))
+        found[workload.title] = await measure_in_turns(systems, workload, rounds, seconds, directory)
     return found
+
+
+async def measure_in_turns(
+    systems: Mapping[str, System], workload: Workload, rounds: int, seconds: float, directory: Path
+) -> dict[str, list[Figures]]:
+    """Start new servers of each system, and return the figures of their turns on one workload."""
+    print(f"CPU time: {workload.title}", flush=True)
+    row: dict[str, list[Figures]] = {name: [] for name in systems}
+    async with start_warm_servers(systems, workload, directory) as started:
+        for number in range(rounds):
+            for name, servers in reversed(started.items()) if number % 2 else started.items():
+                async with servers.connect_callers() as requests:
+                    row[name].append(await measure_until_answered(requests, servers.peer.pids, seconds))
+    return row
 
 
 def format_table(rounds: Rounds) -> list[str]:

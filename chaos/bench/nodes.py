@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import os
 import shutil
+import time
 from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 from chaos.bench.balancer import Balancer
@@ -18,9 +21,12 @@ from cluster import config
 from cluster.chaos.programs import LOOPBACK
 from cluster.cli.queries import iter_project_rows
 from cluster.runtime.children import PACKAGE_ROOT
+from cluster.security.certificates import create_self_signed_certificate, generate_private_key_pem
+from cluster.security.secret_files import write_private_file
 from cluster.storage.snapshots import MANIFEST_FILE_NAME
 from swoosh.client import Accepted, Key
 from swoosh.proposal import CLUSTER
+from swoosh.read_tokens import create_read_token
 
 ENVIRONMENT = {
     "SWOOSH_PROJECTS_PER_SIGNER": "0",  # one key creates all projects
@@ -28,6 +34,8 @@ ENVIRONMENT = {
 }
 CREATED_AT_ONCE = 128
 CHECKED_SECONDS = 300.0
+RUN_SECONDS = 86_400
+"""No run takes longer, so its token needs no renewal."""
 
 
 class Nodes(Requests):
@@ -38,6 +46,7 @@ class Nodes(Requests):
         read_token: if given, reads need it, and all requests carry it.
         whoosh_token: if given, it may use WHOOSH's routes as a service and for any agent, without a rate limit.
         trusts_proxy: whether the nodes believe `X-Forwarded-For` from this machine, as they should behind HAProxy.
+        is_secured: whether HAProxy reaches the nodes over TLS, and reads need a key's token, which they then carry.
         sections: further sections of each node's configuration.
         version: the folder with the code that the nodes run.
     """
@@ -50,6 +59,7 @@ class Nodes(Requests):
         read_token: str = "",
         whoosh_token: str = "",
         trusts_proxy: bool = False,
+        is_secured: bool = False,
         sections: str = "",
         version: Path = PACKAGE_ROOT,
     ) -> None:
@@ -67,11 +77,23 @@ class Nodes(Requests):
             cluster.append_config_section('[whoosh]\ntokens = "whoosh-tokens.age"\nrate_per_minute = 0')
         if trusts_proxy:
             self._configure_http(f'trusted_proxies = ["{LOOPBACK}"]')
+        self._balancer_variables = self._secure() if is_secured else {}
         if sections:
             cluster.append_config_section(sections)
         cluster.start(environment=ENVIRONMENT)
         form = RequestForm.of_sdk(token=read_token)
+        if is_secured:
+            token = create_read_token(cluster.load_key("operator"), cluster.cluster_id, int(time.time()) + RUN_SECONDS)
+            form = replace(form, read=RequestForm.of_sdk(token=token).read)
         super().__init__(cluster.load_key("operator"), cluster.load_key("policy"), cluster.cluster_id, form)
+
+    def _secure(self) -> dict[str, str]:
+        """Give the nodes a certificate, and restrict reads. Return the variables with which HAProxy trusts them."""
+        key, certificate = self._cluster.directory / "tls.key", self._cluster.directory / "tls.crt"
+        write_private_file(key, pem := generate_private_key_pem())
+        certificate.write_bytes(create_self_signed_certificate(pem, key.name, ["localhost"], datetime.now(UTC)))
+        self._configure_http(f'readers = "keys"\ntls_certificate = "{certificate}"\ntls_key = "{key}"')
+        return {"SWOOSH_LB_NODE_CA": str(certificate), "SWOOSH_LB_NODE_NAME": "localhost"}
 
     def _configure_http(self, line: str) -> None:
         for home in map(self._cluster.get_node_directory, self._cluster.nodes):
@@ -80,7 +102,9 @@ class Nodes(Requests):
 
     def start_haproxy(self, **variables: str) -> Balancer:
         """Start HAProxy in front of the nodes, with their version's configuration. The caller closes it."""
-        balancer = Balancer(self._cluster.directory, self._version, self.addresses, **variables)
+        balancer = Balancer(
+            self._cluster.directory, self._version, self.addresses, **self._balancer_variables, **variables
+        )
         balancer.start()
         return balancer
 

@@ -12,7 +12,7 @@ from operator import itemgetter
 from pathlib import Path
 from statistics import median
 
-from chaos.bench import cpu_time, etcd, forwarding, request_paths, scaling, systems
+from chaos.bench import cpu_time, etcd, forwarding, request_paths, scaling, secured, systems
 from chaos.bench.ratios import CONFIDENCE, Ratio
 from chaos.bench.systems import ETCD, RESTATE, SWOOSH, Results, medians
 from chaos.bench.workloads import AGENTS, BALANCED_AGENTS, SPREAD_AGENTS
@@ -42,6 +42,7 @@ class Part(StrEnum):
 
     CPU = "cpu"
     FORWARDING = "forwarding"
+    SECURED = "secured"
     SYSTEMS = "systems"
     HEADERS = "headers"
     PATHS = "paths"
@@ -64,6 +65,9 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
     hops: forwarding.Rounds = {}
     if Part.FORWARDING in parts:
         hops = await forwarding.run(rounds * CPU_ROUNDS_FACTOR, seconds * CPU_TURN_SHARE, directory / Part.FORWARDING)
+    tls: cpu_time.Rounds = {}
+    if Part.SECURED in parts:
+        tls = await secured.run(rounds * CPU_ROUNDS_FACTOR, seconds * CPU_TURN_SHARE, directory / Part.SECURED)
     if Part.SYSTEMS in parts:
         results = await systems.run(systems.installed(), rounds, seconds, directory)
     if Part.HEADERS in parts:
@@ -74,11 +78,13 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
         sizes |= await scaling.more_callers(fewer_pairs, directory / Part.CALLERS)
     if Part.POLLS in parts:
         sizes |= await scaling.more_projects(fewer_pairs, directory / Part.POLLS)
-    ratios = {"headers": headers, "paths": paths, "sizes": sizes, "forwarding": hops}
+    ratios = {"headers": headers, "paths": paths, "sizes": sizes, "forwarding": hops, "secured": tls}
     append("bench", {"seconds": seconds, "cpu": cpu, "systems": results and results._asdict(), **ratios})
     lines = [*cpu_time.format_table(cpu), *describe_conditions(cpu), ""] if cpu else []
     if hops:
         lines += [*forwarding.format_table(hops), *describe_conditions(hops), ""]
+    if tls:
+        lines += [*secured.format_table(tls), *describe_conditions(tls), ""]
     if headers:
         lines += summary_table(headers, results)
     if results:
@@ -89,6 +95,7 @@ async def conduct(parts: Collection[str], rounds: int, seconds: float, pairs: in
         lines += ratios_table("larger against smaller", "the smaller", sizes)
     misses = [*cpu_time.list_missed_limits(cpu), *missed(headers | paths | sizes)]
     misses += forwarding.list_missed_limits(hops) if hops else ()
+    misses += secured.list_missed_limits(tls) if tls else ()
     ending = RunVerdict.VIOLATED if misses else RunVerdict.HELD
     if spreads := compute_etcd_spreads(cpu, results.rounds if results else {}):
         title, spread = max(spreads.items(), key=itemgetter(1))

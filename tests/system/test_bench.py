@@ -11,7 +11,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from chaos.bench import cpu_time, etcd, forwarding, ratios, request_paths, restate, scaling, warm_servers
+from chaos.bench import cpu_time, etcd, forwarding, ratios, request_paths, restate, scaling, secured, warm_servers
 from chaos.bench.load import Figures, Unavailable
 from chaos.bench.nodes import Nodes
 from chaos.bench.workloads import WORKLOADS
@@ -117,6 +117,22 @@ async def test_forwarding_is_measured_both_ways_beside_the_release(tmp_path, mon
     assert "3 agents, SWOOSH" in "".join(forwarding.format_table(found)) and not list(
         forwarding.list_missed_limits(found)
     )
+
+
+@needs("haproxy")
+@pytest.mark.timeout(900)
+async def test_a_secured_cluster_answers_steps_and_reads_beside_the_open_ones(tmp_path, monkeypatch):
+    async def one_request(requests, servers, seconds):
+        return Figures(await done(requests[0]), 1.0, 1.0, cpu_us=len(servers), background=0.0, others=0.0)
+
+    monkeypatch.setattr(cpu_time, "measure_until_answered", one_request)
+    monkeypatch.setattr(warm_servers, "WARM_UP_SECONDS", 0.1)
+    try:
+        found = await secured.run(1, 0.0, tmp_path / "secured")
+    except UnsupportedOnMachine as error:
+        pytest.skip(str(error))
+    assert [[each[-1].rate for each in systems.values()] for systems in found.values()] == [[1, 1, 1]] * 2
+    assert "secured ÷ open" in secured.format_table(found)[0] and not list(secured.list_missed_limits(found))
 
 
 async def test_both_sizes_of_a_poll_answer_with_a_full_page(tmp_path, monkeypatch):
