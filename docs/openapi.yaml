@@ -5723,7 +5723,7 @@ components:
       properties:
         "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of the key, from its owner: `hmmm:pubkey:ed25519:` and 64 hex digits. `IDENTITY_ADDED` replaces an existing identity unless it is revoked, and `ADMIN_AGENT_REGISTERED` needs a new key."}
         "name": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A name of your choice for the key's owner."}
-        "roles": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 32, "description": "The distinct roles that you grant: `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `proposer:REGION` or `provider:KIND`, but not `policy` with `node` or a provider role. KIND is `*` or a kind of fact (docs/reference/facts.md), and REGION is `*` or a project's region in lower case, except `tasks`, `results` and `retention`. `ADMIN_AGENT_REGISTERED` allows only `agent` and `provider:agent`."}
+        "roles": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 32, "description": "The distinct roles that you grant: `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `proposer:REGION` or `provider:KIND`, but not `policy` with `node` or a provider role. KIND is `*` or a kind of fact (docs/reference/facts.md), and REGION is `*` or a project's region in lower case, except `tasks`, `results` and `retention`. `reader` only reads, and `backup` only makes backups and takes no `projects`. `ADMIN_AGENT_REGISTERED` allows only `agent` and `provider:agent`."}
         "projects": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The distinct ids of the projects in which you grant the roles, which may include `@cluster`. Empty means all projects."}
       additionalProperties: false
       examples: [{"principal": "hmmm:pubkey:ed25519:ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf", "name": "ada", "roles": ["agent"], "projects": ["atlas"]}]
@@ -5817,7 +5817,7 @@ components:
       properties:
         "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of the key, from its owner: `hmmm:pubkey:ed25519:` and 64 hex digits. `IDENTITY_ADDED` replaces an existing identity unless it is revoked, and `ADMIN_AGENT_REGISTERED` needs a new key."}
         "name": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A name of your choice for the key's owner."}
-        "roles": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 32, "description": "The distinct roles that you grant: `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `proposer:REGION` or `provider:KIND`, but not `policy` with `node` or a provider role. KIND is `*` or a kind of fact (docs/reference/facts.md), and REGION is `*` or a project's region in lower case, except `tasks`, `results` and `retention`. `ADMIN_AGENT_REGISTERED` allows only `agent` and `provider:agent`."}
+        "roles": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 32, "description": "The distinct roles that you grant: `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `proposer:REGION` or `provider:KIND`, but not `policy` with `node` or a provider role. KIND is `*` or a kind of fact (docs/reference/facts.md), and REGION is `*` or a project's region in lower case, except `tasks`, `results` and `retention`. `reader` only reads, and `backup` only makes backups and takes no `projects`. `ADMIN_AGENT_REGISTERED` allows only `agent` and `provider:agent`."}
         "projects": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The distinct ids of the projects in which you grant the roles, which may include `@cluster`. Empty means all projects."}
       additionalProperties: false
       examples: [{"principal": "hmmm:pubkey:ed25519:ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf", "name": "ada", "roles": ["agent"], "projects": ["atlas"]}]
@@ -7235,12 +7235,12 @@ components:
       required: ["Name", "Roles", "Projects", "Revoked"]
       properties:
         "Name": {"type": "string", "description": "The key's name for people. It need not be unique."}
-        "Roles": {"type": "array", "items": {"type": "string"}, "description": "Any of `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `registrar`, `proposer:<region>`, `proposer:*`, `provider:<kind>` and `provider:*`. An invitation has `invitation` and `grants:<role>`."}
+        "Roles": {"type": "array", "items": {"type": "string"}, "description": "Any of `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `registrar`, `proposer:<region>`, `proposer:*`, `provider:<kind>`, `provider:*`, `reader` and `backup`. An invitation has `invitation` and `grants:<role>`."}
         "Projects": {"type": "array", "items": {"type": "string"}, "description": "The ids of the projects in which the roles apply, possibly with `@cluster`. Empty means all projects."}
         "Revoked": {"type": "boolean", "description": "True once the key is revoked. It cannot be registered again."}
         "ExpiresMs": {"type": "integer", "description": "When an invitation expires, in ms since 1970. Missing for every other key."}
         "UsedBy": {"type": "string", "description": "The principal that has joined with this invitation. Missing until INVITATION_ACCEPTED, and for other keys."}
-        "RegisteredBy": {"type": "string", "description": "For an invited key, the principal of its invitation; for that key's agents, the invited key. Otherwise missing."}
+        "RegisteredBy": {"type": "string", "description": "For an invited key, the principal of its invitation; for a person's own agents, that person; for an invitation, its admin. Otherwise missing, and also if an admin registered the key before statechart 9."}
         "Retired": {"type": "boolean", "description": "True if the key was revoked because its node left the cluster, and otherwise missing. Its facts still count."}
 
     IdentitiesState:

@@ -66,7 +66,8 @@ class NewIdentity(Inputs, frozen=True):
     """The distinct roles that you grant: ``admin``, ``operator``, ``policy``, ``agent``, ``elector``, ``node``,
     ``proposer:REGION`` or ``provider:KIND``, but not ``policy`` with ``node`` or a provider role. KIND is ``*`` or a
     kind of fact (docs/reference/facts.md), and REGION is ``*`` or a project's region in lower case, except ``tasks``,
-    ``results`` and ``retention``. ``ADMIN_AGENT_REGISTERED`` allows only ``agent`` and ``provider:agent``."""
+    ``results`` and ``retention``. ``reader`` only reads, and ``backup`` only makes backups and takes no ``projects``.
+    ``ADMIN_AGENT_REGISTERED`` allows only ``agent`` and ``provider:agent``."""
     projects: Annotated[tuple[str, ...], Meta(max_length=limits.IDENTITY_PROJECTS_MAX)] = ()
     """The distinct ids of the projects in which you grant the roles, which may include ``@cluster``. Empty means all
     projects."""

@@ -19,8 +19,8 @@ class Identity(StateValue, frozen=True):
     """The key's name for people. It need not be unique."""
     roles: tuple[str, ...]
     """Any of ``admin``, ``operator``, ``policy``, ``agent``, ``elector``, ``node``, ``registrar``,
-    ``proposer:<region>``, ``proposer:*``, ``provider:<kind>`` and ``provider:*``. An invitation has ``invitation`` and
-    ``grants:<role>``."""
+    ``proposer:<region>``, ``proposer:*``, ``provider:<kind>``, ``provider:*``, ``reader`` and ``backup``. An invitation
+    has ``invitation`` and ``grants:<role>``."""
     projects: tuple[str, ...] = ()
     """The ids of the projects in which the roles apply, possibly with ``@cluster``. Empty means all projects."""
     revoked: bool = False
@@ -30,8 +30,8 @@ class Identity(StateValue, frozen=True):
     used_by: str | msgspec.UnsetType = msgspec.UNSET
     """The principal that has joined with this invitation. Missing until INVITATION_ACCEPTED, and for other keys."""
     registered_by: str | msgspec.UnsetType = msgspec.UNSET
-    """For an invited key, the principal of its invitation; for that key's agents, the invited key. Otherwise
-    missing."""
+    """For an invited key, the principal of its invitation; for a person's own agents, that person; for an invitation,
+    its admin. Otherwise missing, and also if an admin registered the key before statechart 9."""
     retired: bool | msgspec.UnsetType = msgspec.UNSET
     """True if the key was revoked because its node left the cluster, and otherwise missing. Its facts still count."""
 

@@ -3,6 +3,7 @@
 import asyncio
 import re
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from urllib.parse import urlsplit
 
 import pytest
@@ -31,7 +32,7 @@ async def tunnel(to):
 
 
 @pytest.mark.extended
-async def test_a_colleague_is_told_the_option_and_gets_in_with_it(tmp_path):
+async def test_a_key_gets_in_and_a_caller_without_one_is_told_the_option(tmp_path):
     for name in ("pat", "sam"):
         (tmp_path / name).mkdir()
     pat, sam = Up(tmp_path / "pat"), Up(tmp_path / "sam")
@@ -39,12 +40,14 @@ async def test_a_colleague_is_told_the_option_and_gets_in_with_it(tmp_path):
         pat.start()
         async with tunnel(pat.node_url) as address:
             join = ("--join", address, "--key", pat.home.folder / "key.pem", "--project", "sams")
-            refused = await asyncio.to_thread(sam.types, "up", *join)
+            keyless = partial(asyncio.to_thread, pat.types, "projects", "--endpoint", address)
+            refused = await keyless()
             assert refused.returncode and "swoosh up --allow-host tunnel.example" in refused.stderr
-            pat.stop()
-            pat.start("--allow-host", "tunnel.example")
             await asyncio.to_thread(sam.start, *join)
             await asyncio.to_thread(sam.stop)
+            pat.stop()
+            pat.start("--allow-host", "tunnel.example")
+            assert "sams" in (await keyless()).stdout
     finally:
         sam.stop()
         pat.stop()

@@ -77,9 +77,7 @@ async def test_a_colleague_merges_alone_on_servers_whose_reads_need_a_token(foun
             "PROJECT_CREATED", project="atlas", inputs={"brief": "b", "repository": atlas.path.as_uri()}
         )
     as_admin = ("--key", cluster.keys / "admin.pem", *cluster.build_client_options())
-    assert "--token-file" in swoosh("invite", "grace", "--project", "atlas", *as_admin).stderr
-    (tmp_path / "token").write_text(swoosh("identity", "token", *as_admin).stdout)
-    command = swoosh("invite", "grace", "--project", "atlas", "--token-file", tmp_path / "token", *as_admin).stdout
+    command = swoosh("invite", "grace", "--project", "atlas", *as_admin).stdout
 
     grace.does(f"{command.strip()} --count 1 --tasks {atlas.path / 'PLAN.md'} --until-done")
     audit = swoosh(
