@@ -306,7 +306,7 @@ whoosh-councils: $(STAMP) ## Take 20 councils of WHOOSH's agents through two cyc
 ##@ Benchmarks
 
 .PHONY: bench
-bench: $(STAMP) ## Measure CPU time, throughput and latency of three real nodes, beside a release, etcd and Restate (ONLY=cpu, secured, systems, headers, paths, callers or polls; QUICK=1)
+bench: $(STAMP) ## Measure CPU time, throughput and latency of three real nodes, beside a release, etcd and Restate (ONLY=cpu, forwarding, secured, systems, headers, paths, callers or polls; QUICK=1)
 	@$(BIN)/python -m chaos bench $(if $(ONLY),--only $(ONLY)) $(if $(QUICK),--rounds 1 --seconds 1 --pairs 10)
 
 .PHONY: bench-core
