@@ -50,7 +50,8 @@ def _find_unquoted_passages(text: str, quotes: tuple[str, ...]) -> tuple[str, ..
         starts = (at for at, word in enumerate(words) if word == quote[0] and words[at : at + len(quote)] == quote)
         places = ({*offsets[at : at + len(quote)]} for at in starts)
         unquoted -= next((each for each in places if each & unquoted), set())  # a quotation stands for one place
-    return tuple(each for start, end in sentences for each in _list_unquoted_parts(text, start, end, unquoted))
+    parts = (each for start, end in sentences for each in _list_unquoted_parts(text, start, end, unquoted))
+    return tuple(dict.fromkeys(parts))
 
 
 def _list_unquoted_parts(text: str, start: int, end: int, unquoted: set[int]) -> Iterator[str]:

@@ -17,6 +17,7 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, CriterionResult, CriterionVerdict, TaskState, VerdictBasis
 
 _COMMIT_DIGITS = 7
+_REPORTED_PASSAGES_MAX = 20
 _MISSED = "The verifier proposes this criterion, which the plan has missed."
 UNQUOTED_HEADING = "No criterion quotes these passages of the brief, so they are not verified:"
 _LABEL_BY_BASIS = {
@@ -274,7 +275,9 @@ def format_proposed_brief_plan(goal: BoardTask) -> Iterator[str]:
 def format_brief_status(brief: BriefStatus) -> Iterator[str]:
     """Yield the lines with which the report begins."""
     yield from (f"{brief.headline}: {brief.title}", " ".join(brief.notes), *format_criteria(brief.criteria))
-    yield from _format_quotations(UNQUOTED_HEADING, brief.unquoted)
+    yield from _format_quotations(UNQUOTED_HEADING, brief.unquoted[:_REPORTED_PASSAGES_MAX])
+    if rest := brief.unquoted[_REPORTED_PASSAGES_MAX:]:
+        yield f"  The page shows {len(rest):,} more."
     yield from _format_quotations("The verifier says:", brief.verifier_notes)
     yield from _format_quotations("The verifier was denied:", brief.denied)
 

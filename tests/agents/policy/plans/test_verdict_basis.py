@@ -1,10 +1,14 @@
 """What a verdict rests on, from the events of the verifier's run."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from cluster.agents.adapters.events import CommandDenied, ToolCall, ToolResult
 from cluster.agents.adapters.tool_calls import ToolCallCollector
+from cluster.agents.policy.plans.quotations import list_unquoted_passages
 from cluster.agents.policy.plans.verdict_basis import VerifierTranscript
+from cluster.agents.policy.status.briefs import BriefStage, BriefStatus, format_brief_status
 
 URL = "http://127.0.0.1:28001"
 COMMANDS = (
@@ -87,3 +91,20 @@ def test_what_was_invented_denied_or_only_written_does_not_count(source):
 def test_the_evidence_may_name_it_instead():
     assert basis_of(evidence="I ran node probe.js, and read src/tax.py.") == "tried"
     assert basis_of(evidence="In src/tax.py, `POST /items` and `npm` look right.") == "read"
+
+
+def test_the_unquoted_passages_of_a_long_brief_do_not_flood_the_report():
+    goal = SimpleNamespace(title="Shop", text="It lists. " + "".join(f"It keeps rule {n}. " for n in range(25)) * 2)
+    status = BriefStatus(
+        task="shop",
+        title="Shop",
+        revision=1,
+        stage=next(iter(BriefStage)),
+        headline="Not verified yet",
+        notes=(),
+        commit=None,
+        is_unmet=False,
+        criteria=(),
+        unquoted=list_unquoted_passages(goal, [SimpleNamespace(quote="It lists.")]),
+    )
+    assert [*format_brief_status(status)][-2:] == ["  > It keeps rule 19.", "  The page shows 5 more."]
