@@ -54,7 +54,7 @@ class _SimpleCommand:
     @property
     def found(self) -> FoundBasis:
         basis = VerdictBasis.READ if self.program in _READING_PROGRAMS else VerdictBasis.TRIED
-        return FoundBasis(basis, " ".join(shlex.quote(x) if re.search(r"\s", x) else x for x in self.words))
+        return FoundBasis(basis, " ".join(shlex.quote(x) if re.search(r"[\s;&|()]", x) else x for x in self.words))
 
     @cached_property
     def terms(self) -> list[str]:

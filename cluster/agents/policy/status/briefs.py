@@ -186,7 +186,7 @@ def _qualify_verification(
     if bases[msgspec.UNSET]:
         yield "There is no record of what it has tried."
     if bases[VerdictBasis.READ]:
-        yield f"For {bases[VerdictBasis.READ]}, it has only read files."
+        yield f"For {bases[VerdictBasis.READ]} of the criteria, it has only read files."
     if bases[VerdictBasis.PERSON]:
         yield f"A person has overruled it for {bases[VerdictBasis.PERSON]}."
     if verification.denied:
