@@ -617,7 +617,8 @@ def _format_conflict_list(resumed: ResumedWork) -> Iterator[str]:
             f"These database migrations were merged meanwhile: {format_name_list(migrations.others)}. Leave them as "
             f"they are. Those of this task must come after them: {format_name_list(migrations.own)}. Change their "
             "parent, number or timestamp as the project's tool requires, or generate them again, and make sure that "
-            "they still fit the schema."
+            "they still fit the schema. This folder's setup has not applied them, and may not have installed packages "
+            "that this task adds."
         )
     if resumed.conflicts:
         yield f"Resolve the conflicts that are marked in: {format_name_list(resumed.conflicts)}"

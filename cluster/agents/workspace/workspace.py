@@ -424,12 +424,9 @@ class GitWorkspace:
                 )
                 with suppress(SetupFailed):
                     await update_lock_files(self, changes, join_check_commands(rules))
-            try:
+            if not resumed:
                 await self.run_checkout_hook_and_setup(rules)
-            except SetupFailed:
-                if not resumed:
-                    raise
-                # The earlier work may break the setup, as conflict markers in package.json do. An agent can mend that.
+            elif not await self._try_setup_with_work(resumed, rules):
                 await self.check_out_commit(self.base)
                 await self.run_checkout_hook_and_setup(rules)
                 await self.check_out_commit(self.base)
@@ -449,6 +446,17 @@ class GitWorkspace:
             start = AttemptStartState(task, resumed, tree, set_up, known, self._clock.wall_us() // 1_000_000, ignored)
             self.record = replace(self.record, start=start)
             self._records.write(self.record)
+
+    async def _try_setup_with_work(self, resumed: ResumedWork, rules: TaskRules) -> bool:
+        """Run the setup on the files with the ``resumed`` work. Return False if it must run without the work."""
+        if resumed.migrations and rules.setup and not recognize_setup_command(rules.setup):
+            # The user's setup may apply them, and tools refuse a database with a migration that was renamed since.
+            return False
+        try:
+            await self.run_checkout_hook_and_setup(rules)
+        except SetupFailed:  # as with conflict markers in package.json, which an agent can mend
+            return False
+        return True
 
     async def _resume_earlier_work(self, git: Git, earlier: EarlierWork | None) -> tuple[ResumedWork | None, str]:
         """Merge the ``earlier`` work, if there is any, into the workspace.

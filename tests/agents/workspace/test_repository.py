@@ -69,6 +69,14 @@ async def test_earlier_work_that_breaks_the_setup_can_still_be_mended(user):
         await user.open(setup="false")
 
 
+async def test_the_setup_does_not_apply_migrations_that_must_be_put_in_order(user):
+    await user.attempt("mkdir migrations; echo mine > migrations/1_year.sql")
+    user.sh(f"mkdir migrations; echo theirs > migrations/2_city.sql; echo applied > .gitignore; {COMMIT} theirs")
+    workspace = await user.open(setup="ls migrations > applied")
+    assert inside(workspace, "cat applied migrations/1_year.sql").split() == ["2_city.sql", "mine"]
+    assert workspace.resumed.migrations.own == ("migrations/1_year.sql",)
+
+
 async def test_the_work_of_a_frozen_agent_is_resumed_and_its_later_work_is_kept(user):
     frozen, repository = await user.open(agent=BOB), await user.repository()
     inside(frozen, "echo x > half")
