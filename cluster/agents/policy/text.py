@@ -25,9 +25,11 @@ _TERMINAL_ESCAPE_PATTERN = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]
 """This matches the escape sequences for colours, cursor movements and window titles (ECMA-48)."""
 _SEPARATOR_ROW_PATTERN = re.compile(r"(?<!\S)([-=_*#~!^─━═⎯])\1{7,}+")
 _NODE_DETAIL_PATTERN = re.compile(
-    r"(?m)^ *+(?:at .*:\d+:\d+\)?|# (?:suites|cancelled|skipped|todo|duration_ms) [\d.]+)$"
+    r"(?m)^ *+(?:at .*:\d+:\d+\)?(?: …)?|# (?:suites|cancelled|skipped|todo|duration_ms) [\d.]+)$"
 )
 """This matches the stack frames and statistics with which Node's test runners end their output."""
+_LONG_STACK_PATTERN = re.compile(r"(?m)^(([ \t]++)at .*[\d)]\n\2at .*[\d)]$)(?:\n\2at .*[\d)]$){2,}")
+"""This matches a stack trace of Node or Java, which follows its error. The first group has the two innermost frames."""
 
 
 @cache
@@ -60,8 +62,14 @@ def sanitize_text(text: str) -> str:
 
 
 def sanitize_last_lines(output: str, lines: int = LINES, chars: int = CHARS) -> str:
-    """Return the sanitized last lines of a program's output, since programs report their errors at the end."""
-    return "\n".join(sanitize_text(output).split("\n")[-lines:])[-chars:].strip()
+    """Return the sanitized last lines of a program's output, since programs report their errors at the end.
+
+    If not everything fits, shorten stack traces first, so that they leave room for their error.
+    """
+    shown = sanitize_text(output)
+    if len(shown) > chars or shown.count("\n") >= lines:
+        shown = _LONG_STACK_PATTERN.sub(r"\1 …", shown)
+    return "\n".join(shown.split("\n")[-lines:])[-chars:].strip()
 
 
 def sanitize_text_beginning(text: str, chars: int = CHARS) -> str:

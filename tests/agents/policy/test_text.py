@@ -33,3 +33,11 @@ def test_a_short_reason_has_no_room_for_separator_rows():
 def test_a_short_reason_has_no_room_for_stack_frames():
     output = "1000 == 1024\n    at Context.<anonymous> (test/a.js:34:12)\n# fail 1\n# duration_ms 9.5"
     assert to_short_reason(output) == "1000 == 1024 # fail 1"
+
+
+def test_a_long_stack_trace_leaves_room_for_its_error():
+    output = "Error: no such table" + "".join(f"\n    at step{n} (lib/a.js:{n}:1)" for n in range(30))
+    last = text.sanitize_last_lines(output)
+    assert last == "Error: no such table\n    at step0 (lib/a.js:0:1)\n    at step1 (lib/a.js:1:1) …"
+    assert to_short_reason(last) == "Error: no such table"
+    assert text.sanitize_last_lines(output, 40, 2_000) == output
