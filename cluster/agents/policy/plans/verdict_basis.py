@@ -61,6 +61,17 @@ class _SimpleCommand:
         text = " ".join((self.program.rstrip("0123456789."), *self.words[1:]))
         return re.findall(r"\w+", text.replace("localhost", "127.0.0.1"))
 
+    def list_possibly_read_files(self) -> Sequence[str]:
+        """List the arguments of a reading program. Those of a search begin after its pattern."""
+        if self.program not in _READING_PROGRAMS:
+            return ()
+        words = self.words[1:] if self.words[:2] == ("git", "grep") else self.words
+        if basename(words[0]) in ("grep", "egrep", "rg"):
+            for number, (before, word) in enumerate(pairwise(words), 2):
+                if before in ("-e", "--") or not (word.startswith("-") or before in ("-A", "-B", "-C", "-m")):
+                    return words[number:]
+        return words[1:]
+
     def is_shortened_from(self, other: _SimpleCommand) -> bool:
         """Return whether ``other`` runs this program with at least these arguments, as `python -m pytest -q` does."""
         own, available = self.terms, {*other.terms, *re.findall(r"\w+", other.variable_values)}
@@ -76,14 +87,15 @@ class VerifierTranscript:
         commands = (x for each in uses if each.kind is ToolKind.SHELL for x in _split_commands(each.subject))
         self._commands = [each for each in commands if result_file not in " ".join(each.words)]
         self._files = [each.subject for each in uses if each.kind is ToolKind.READ and result_file not in each.subject]
-        self._files += [x for each in self._commands if each.program in _READING_PROGRAMS for x in each.words[1:]]
+        self._files += [x for each in self._commands for x in each.list_possibly_read_files()]
         self._urls = [x.subject for x in uses if x.kind is ToolKind.OTHER and re.match("https?://", x.subject)]
 
     def find_basis(self, sources: Sequence[str], evidence: str) -> FoundBasis | None:
         """Return the best of the things that a verdict names as its ``sources`` or in its ``evidence``, if any."""
         text = " ".join((*sources, evidence))
         named = [*(each.strip("` ") for each in sources), *re.findall(r"`([^`]+)`", text)]
-        paths = [each for word in re.findall(r"[\w./@-]+", text) if re.search(r"\w[./]\w", each := word.rstrip("."))]
+        words = re.findall(r"[\w./@-]+", re.sub(r"https?://\S+", "", text))
+        paths = [each for word in words if re.search(r"\w[./]\w", each := word.rstrip("."))]
         read = [name for name in (*named, *paths) if _has_file(self._files, name)]
         scripts = [name for name in sources if name not in read and "." in name]
         found = [
@@ -110,8 +122,10 @@ def _has_phrase(text: str, phrase: str) -> bool:
 
 def _has_file(paths: Iterable[str], name: str) -> bool:
     name = name.removeprefix("./")
+    is_path = not re.search(r"\s|//", name)  # a command or a URL may end in a file's name too
     return bool(re.search(r"\w", name)) and any(
-        each == name or each.endswith((f"/{name}", f":{name}")) or name.endswith(f"/{each}") for each in paths
+        each == name or each.endswith((f"/{name}", f":{name}")) or (is_path and name.endswith(f"/{each}"))
+        for each in paths
     )
 
 

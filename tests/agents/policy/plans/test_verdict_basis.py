@@ -33,6 +33,7 @@ EVENTS = (
     *(ToolCall("Read", "gone.py", "e"), ToolResult("e", failed=True)),
     *(ToolCall("shell", "http :28001", "f"), ToolResult("f", failed=True, exit_code=127)),
     *(ToolCall("WebFetch", f"{URL}/fetched", "g"), CommandDenied("g")),
+    ToolCall("Bash", "git grep -n -A 2 items README.md; grep -e --all HELP; ls orders refunds", "j"),
     ToolCall("Write", "scratch.py", "h"),
     ToolCall("browser_navigate", f"{URL}/cart", "i"),
 )
@@ -86,6 +87,13 @@ def test_a_file_is_only_read(source):
 )
 def test_what_was_invented_denied_or_only_written_does_not_count(source):
     assert basis_of(source, evidence="Started the server, and curl showed three orders.") is None
+
+
+def test_a_route_is_not_taken_for_a_folder_or_a_search_pattern_of_its_name():
+    assert basis_of(f"curl {URL}/items") == basis_of(f"curl {URL}/orders") == "tried"
+    assert basis_of(f"curl {URL}/refunds") is None
+    assert basis_of(evidence="GET /api/items works.") is None
+    assert basis_of("README.md") == basis_of("HELP") == "read"
 
 
 def test_the_evidence_may_name_it_instead():
