@@ -49,6 +49,12 @@ UNLIMITED_SECONDS = 365 * 86_400.0
 T = TypeVar("T")
 
 
+def preload_http_library(endpoints: Iterable[str], *, will_write: bool = False) -> None:
+    """Load aiohttp if it will be needed. On a busy machine, loading it in the first request uses up the timeout."""
+    if will_write or not all(map(is_plain_loopback_url, endpoints)):
+        importlib.import_module("aiohttp")
+
+
 @dataclass(frozen=True, slots=True)
 class CommandConnection:
     """Holds a command's settings for reaching the cluster and printing the result.
@@ -87,8 +93,7 @@ class CommandConnection:
         The client waits up to ``attempt`` seconds for each node. With ``may_start``, it starts the repository's own
         nodes if they are stopped.
         """
-        if key is not None or not all(map(is_plain_loopback_url, self.endpoints)):
-            importlib.import_module("aiohttp")  # on a busy machine, loading it in the first request uses up the timeout
+        preload_http_library(self.endpoints, will_write=key is not None)
         policy = Policy(budget=self.timeout, attempt=min(attempt, self.timeout))
         transport: Transport = LoopbackTransport()
         if self.own_nodes is not None:

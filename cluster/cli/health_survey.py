@@ -14,7 +14,7 @@ from enum import IntEnum
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from cluster.cli.connection import CommandConnection
+from cluster.cli.connection import CommandConnection, preload_http_library
 from cluster.cli.formatting import shorten_hash
 from cluster.cli.member_transport import direct_to_node
 from cluster.cli.queries import PROJECTS_PER_PAGE
@@ -281,6 +281,7 @@ async def fetch_health_of_endpoints(
 
     Only the nodes of ``cluster_id`` count. By default, that is the cluster to which most endpoints lead.
     """
+    preload_http_library(endpoints)
     answers = await asyncio.gather(
         *(_get_once_or_error(endpoint, timeout, "/health", token, project=project) for endpoint in endpoints)
     )

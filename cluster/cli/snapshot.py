@@ -7,7 +7,7 @@ existing node is never restored to a backup.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
@@ -20,6 +20,7 @@ from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import exit_on_storage_error, run_async_command
 from cluster.cli.formatting import shorten_hash
 from cluster.cli.health_survey import (
+    RELAY_ATTEMPTS,
     HealthReport,
     add_remaining_members,
     fetch_health_of_endpoints,
@@ -44,6 +45,7 @@ from swoosh.client.transport import (
     describe_request_error,
 )
 from swoosh.errors import CorruptDataError
+from swoosh.outcome import Code
 
 POLL_INTERVAL_SECONDS = 0.5
 SNAPSHOT_TIMEOUT_SECONDS = 10 * MIN_INTERVAL_SECONDS
@@ -120,6 +122,21 @@ async def _choose_snapshot_node(connection: CommandConnection) -> HealthReport:
     return first
 
 
+async def _repeat_until_node_is_reached(send: Callable[[], Awaitable[object]], seconds: float) -> None:
+    """Send an order that is harmless to repeat. A balancer may give it to a node that cannot pass it on."""
+    clock = SystemClock()
+    deadline = clock.monotonic() + seconds
+    for attempt in range(1, RELAY_ATTEMPTS + 1):
+        try:
+            await send()
+        except (answers.Unavailable, answers.Rejected) as error:
+            is_refused = isinstance(error, answers.Rejected) and error.code != Code.OUTCOME_UNKNOWN
+            if is_refused or attempt == RELAY_ATTEMPTS or clock.monotonic() >= deadline:
+                raise
+        else:
+            return
+
+
 async def _request_snapshot(connection: CommandConnection, key: Key, *, wait: bool = True) -> SnapshotListing:
     """Ask a node behind the first endpoint to take a snapshot, and return that node's list of snapshots.
 
@@ -131,7 +148,7 @@ async def _request_snapshot(connection: CommandConnection, key: Key, *, wait: bo
     connection = connection.to_node(node := report["node"], endpoint)
     wanted = report["consensus"]["last_applied"]
     async with connection.create_client(key) as client:
-        await client.order("snapshot", node, endpoint)
+        await _repeat_until_node_is_reached(lambda: client.order("snapshot", node, endpoint), connection.timeout)
     if wait:
         print_message("Waiting for a snapshot; there is at most one a minute.")
     while True:
@@ -157,8 +174,12 @@ async def _save_backup(connection: CommandConnection, key: Key, file: Path) -> P
             if exists(file):
                 print_message("Nothing has changed since the last backup.")
                 return file
-        order = await client.signed_order("backup", listing["node"])
-    await download_backup(connection.endpoints[0].rstrip("/") + "/admin/backup", listing["node"], order, file)
+        url, node = connection.endpoints[0].rstrip("/") + "/admin/backup", listing["node"]
+
+        async def download() -> None:
+            await download_backup(url, node, await client.signed_order("backup", node), file)
+
+        await _repeat_until_node_is_reached(download, connection.timeout)
     return file
 
 

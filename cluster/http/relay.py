@@ -82,12 +82,14 @@ async def relay_request(request: web.Request, target: str) -> web.StreamResponse
         opening = peers.open_relayed(target, request.method, request.rel_url.raw_path_qs, headers, body)
         answer = await run_with_timeout(node.clock, seconds + RESPONSE_MARGIN_SECONDS, opening)
     except (UnreachableError, TimeoutError) as error:
-        return responses.build_refusal_response(
+        refusal = responses.build_refusal_response(
             Code.NO_LEADER if is_read else Code.OUTCOME_UNKNOWN,
             f"{me} cannot reach {target}: {error}",
             admitted=not is_read,
             help=f"Check that {target} runs, and that the other nodes can reach its peer port.",
         )
+        refusal.force_close()  # so that a balancer can give the next attempt to another node
+        return refusal
     async with answer:
         if answer.status == responses.STATUS[Code.NOT_FOUND] and responses.CLUSTER_HEADER not in answer.headers:
             reason = f"{target} runs an older release, which is reached only at its own address"

@@ -109,7 +109,9 @@ async def test_the_peer_port_serves_no_second_hop_and_no_other_route(relayed, pa
 async def test_a_silent_target_is_given_up(relayed, monkeypatch):
     monkeypatch.setattr(relay, "RESPONSE_MARGIN_SECONDS", -60)
     async with relayed() as way:
-        assert "n1 cannot reach n2: no answer" in (await (await way.http.get("/health")).json())["error"]
+        answer = await way.http.get("/health")
+        assert "n1 cannot reach n2: no answer" in (await answer.json())["error"]
+        assert answer.headers["Connection"] == "close"
 
 
 async def test_a_node_that_dies_during_a_backup_leaves_no_file(relayed, tmp_path, capsys):

@@ -2,11 +2,15 @@
 
 import asyncio
 import json
+import subprocess
+import sys
 import tarfile
 from contextlib import asynccontextmanager
 
 import aiohttp
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
 
 from chaos.live.connection_balancer import ConnectionBalancer
 from chaos.live.outside import Haproxy
@@ -63,6 +67,38 @@ async def test_commands_reach_each_node_and_name_one_that_is_down(cluster, tmp_p
                 return (response.status, response.headers.get("Connection")) == (503, "close")
 
         await cluster.wait_for("the last node to let its callers go", is_let_go)
+
+
+async def test_a_backup_goes_on_if_its_orders_first_reach_a_node_that_is_cut_off(found, tmp_path):
+    cluster, refused = found(nodes=1), []
+    cluster.start()
+    url = cluster.nodes[await cluster.wait_until_ready()]
+
+    async def balance(request):
+        if request.method == "POST" and request.path not in refused:
+            refused.append(request.path)
+            return web.json_response({"success": False, "code": "OUTCOME_UNKNOWN", "admitted": True}, status=503)
+        body = await request.read()
+        async with aiohttp.request(request.method, url + request.path_qs, headers=request.headers, data=body) as answer:
+            return web.Response(status=answer.status, body=await answer.read(), content_type=answer.content_type)
+
+    async with RawTestServer(balance) as balancer:
+        await commands_at(cluster, balancer.make_url(""))("snapshot", "save", tmp_path / "backup.snap", signed=True)
+    assert refused == ["/admin/snapshot", "/admin/backup"] and (tmp_path / "backup.snap").exists()
+
+
+def test_loading_aiohttp_does_not_count_against_a_nodes_time_to_respond():
+    program = """
+import asyncio, sys
+from cluster.cli import health_survey
+
+async def get(*_, **__):
+    sys.exit(0 if "aiohttp" in sys.modules else "the timeout runs, and aiohttp is not loaded")
+
+health_survey.Client.get = get
+asyncio.run(health_survey.fetch_health_of_endpoints(["https://127.0.0.1:1"], 1))
+"""
+    subprocess.run([sys.executable, "-c", program], check=True)
 
 
 @pytest.mark.extended
