@@ -8,6 +8,7 @@ from swoosh import quorum
 from swoosh.catalog import SharedRegistry
 from swoosh.facts import StoredFact
 from swoosh.guards import find_pending_asset
+from swoosh.hashing import digest
 from swoosh.state import Council, EnvironmentRegion
 from swoosh.wait_reasons import (
     ResponsibleParty,
@@ -52,7 +53,7 @@ def find_absent_majority(
 
 
 def find_missing_health(
-    project: str, environment: EnvironmentRegion, registry: SharedRegistry, now_ms: int
+    project: str, environment: EnvironmentRegion, registry: SharedRegistry, now_ms: int, *, is_plan_running: bool
 ) -> WaitReason | None:
     """Describe the report that the environment needs before it can be put into service, if it needs one."""
     fact = _find_fresh_fact(registry, "health", project, now_ms)
@@ -63,7 +64,15 @@ def find_missing_health(
     )
     if fact:
         what += f". The last one says {' '.join((fact.body['status'], fact.body.get('detail', ''))).strip()[:200]}"
-    remedies = (_suggest_teardown("If it cannot be repaired, remove it", project),) if environment.assets else ()
+    remedies: tuple[SuggestedCommand, ...] = ()
+    if environment.assets and is_plan_running:
+        drop = format_propose_command("EXECUTION_PLAN_CHANGED", project, {"reason": "the environment is broken"})
+        remedies = (
+            SuggestedCommand("If it cannot be repaired, an operator drops the running plan", drop),
+            _suggest_teardown("Then remove it", project),
+        )
+    elif environment.assets:
+        remedies = (_suggest_teardown("If it cannot be repaired, remove it", project),)
     return WaitReason(what, ResponsibleParty.PROVISIONER, "ENVIRONMENT_HEALTHY", remedies)
 
 
@@ -76,6 +85,7 @@ def build_asset_wait_reason(
         names.setdefault(asset.state, []).append(name)
     removed = [*names.get("REVERTED", ()), *names.get("REVERTING", ())]
     who, remedy = ResponsibleParty.OPERATOR, _suggest_teardown("To finish the removal", project)
+    by_hand: tuple[SuggestedCommand, ...] = ()
     if removed and is_plan_running:
         step = "EXECUTION_PLAN_CHANGED"
         what = f"its plan to be dropped, since the cycle runs without its assets: {format_shortened_name_list(removed)}"
@@ -84,6 +94,10 @@ def build_asset_wait_reason(
         asset, who = environment.assets[pending], ResponsibleParty.PROVISIONER
         step = "ENVIRONMENT_EFFECT_CONFIRMED" if asset.state == "REQUESTED" else "ENVIRONMENT_EFFECT_REVERTED"
         what = f"the receipt for the effect {asset.effect} on its asset {pending}"
+        effect = {"asset": pending, "effect": asset.effect}
+        confirm = format_propose_command(step, project, effect | {"receipt": digest("environment", effect)})
+        action = "create" if asset.state == "REQUESTED" else "remove"
+        by_hand = (SuggestedCommand(f"If the nodes have no provisioner, {action} it yourself, and confirm", confirm),)
     elif removed and "CONFIRMED" in names:
         step = "ENVIRONMENT_EFFECT_REVERT_REQUESTED"
         what = f"the removal of its other assets: {format_shortened_name_list(names['CONFIRMED'])}"
@@ -102,7 +116,7 @@ def build_asset_wait_reason(
         assets = (f"--asset={name}:{each.kind}:{each.units}" for name, each in sorted(environment.assets.items()))
         command = shlex.join(("swoosh", "worker", "provision", *assets, "--project", project))
         remedy = SuggestedCommand("If no worker creates them, start one", command)
-    return WaitReason(what, who, step, (remedy,))
+    return WaitReason(what, who, step, (*by_hand, remedy))
 
 
 def _suggest_teardown(purpose: str, project: str) -> SuggestedCommand:

@@ -292,7 +292,7 @@ class _ProjectWaitReasonFinder:
             yield build_asset_wait_reason(self._id, environment)
         elif is_current or environment.phase == "DEGRADED" or ingestion.phase != "READY":
             return
-        elif health := find_missing_health(self._id, environment, self._registry, self._now_ms):
+        elif health := self._find_missing_health():
             yield health
         elif environment.assets:
             yield WaitReason("its environment to be put into service", ResponsibleParty.LEADER, "ENVIRONMENT_HEALTHY")
@@ -314,6 +314,10 @@ class _ProjectWaitReasonFinder:
             what = "its environment to be prepared" + " without the assets that it had" * bool(environment.allocation)
             yield self._describe_wait_for_helper(what, "ENVIRONMENT_HEALTHY")
 
+    def _find_missing_health(self) -> WaitReason | None:
+        environment, is_plan_running = self._regions.environment, self._regions.execution.plan is not None
+        return find_missing_health(self._id, environment, self._registry, self._now_ms, is_plan_running=is_plan_running)
+
     def _iter_degraded_environment_wait_reasons(self) -> Iterator[WaitReason]:
         environment, step = self._regions.environment, "ENVIRONMENT_HEALTHY"
         if environment.phase != "DEGRADED":
@@ -322,7 +326,7 @@ class _ProjectWaitReasonFinder:
             yield build_asset_wait_reason(
                 self._id, environment, is_plan_running=self._regions.execution.plan is not None
             )
-        elif health := find_missing_health(self._id, environment, self._registry, self._now_ms):
+        elif health := self._find_missing_health():
             yield health
         elif not self._regions.ingestion.content_hash:
             return  # an environment is healthy for some content, so the ingestion comes first

@@ -193,7 +193,7 @@ def decide_teardown_step(
         return WorkerStep("ENVIRONMENT_DEGRADED", {"reason": reason})
     going = seen.find_first_asset_in_states("REVERTING")
     if going is not None:
-        return WorkerWait(f"the receipt for the removal of {going}")
+        return WorkerWait(f"the receipt for the removal of {going}; if none comes, see `swoosh explain`")
     name = seen.find_first_asset_in_states("REQUESTED") or seen.find_first_asset_in_states("CONFIRMED")
     if name is not None:
         inputs = {"asset": name, "effect": f"down-{seen.allocation}"}

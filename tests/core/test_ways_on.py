@@ -160,6 +160,17 @@ def test_a_cycle_that_has_lost_an_asset_says_so():
     assert "the cycle runs without its assets: vm-1" in waits(solo)[0].what
 
 
+def test_a_broken_environment_can_be_removed_during_a_cycle_and_without_a_provisioner():
+    solo = in_execution("WORK")
+    assert degrade(solo)
+    drop, teardown = waits(solo)[0].remedies
+    type_command(solo, drop.command)
+    assert solo.regions().execution.phase == "PLAN" and "--teardown" in teardown.command
+    assert remove_asset(solo)
+    type_command(solo, waits(solo)[0].remedies[0].command)
+    assert solo.regions().environment.assets["vm-1"].state == "REVERTED"
+
+
 def test_a_rollback_restores_the_sources_of_its_version():
     solo = in_execution("PLAN")
     assert roll_back(solo)
