@@ -1788,7 +1788,8 @@ components:
 
     Proposal:
       type: object
-      allOf: [{$ref: "#/components/schemas/Step"}]
+      # Nested, because generators take an `allOf` with one reference for an alias, and drop the fields beside it.
+      allOf: [{allOf: [{$ref: "#/components/schemas/Step"}]}]
       required: [current_state_hash, transition, inputs_hash, signer, idem_key, hlc]
       properties:
         current_state_hash: {type: string, description: "The hash of the state on which the proposal is based, with the prefix `sha256-` or `sha256:`, or as bare hex. It may also be the hash of only the part that the transition concerns (docs/reference/hashes.md). Use `genesis` for a new project, and for transitions marked `unseen` in the statechart if you have not read the state. In a signed batch, `@prev` stands for the result of the previous proposal"}
@@ -2634,7 +2635,7 @@ components:
         Number: {type: integer, minimum: 1}
         Url: {type: string}
         Commit: {type: string, description: The submitted commit that was last delivered to the pull request}
-        State: {enum: [open, merged, closed]}
+        State: {title: Status, enum: [open, merged, closed]}
         Content:
           description: The commits that were made for the submission. Without it, the pull request has the submitted commit itself
           type: object
@@ -7576,4 +7577,4 @@ components:
         "gathered_term": {"type": ["integer", "null"], "description": "Leave it out. Only the leader sets it, to its Raft term, so that the fact is refused in any other term."}
         "signature": {"type": ["string", "null"], "description": "The provider's Ed25519 signature, in base64url without padding (docs/reference/signatures.md#what-is-signed)."}
       additionalProperties: false
-      allOf: [{"$ref": "#/components/schemas/Observation"}]
+      allOf: [{"allOf": [{"$ref": "#/components/schemas/Observation"}]}]

@@ -115,7 +115,8 @@ class _SchemaBuilder:
             "enum": [*facts.KINDS],
         }
         envelope["properties"]["body"] = {"description": envelope["properties"]["body"]["description"]}
-        self._add("Fact", envelope | {"allOf": [{"$ref": f"{REFERENCE_PREFIX}Observation"}]})
+        # Nested for the same reason as in `Proposal` of docs/openapi.yaml.
+        self._add("Fact", envelope | {"allOf": [{"allOf": [{"$ref": f"{REFERENCE_PREFIX}Observation"}]}]})
 
     def _add(self, name: str, schema: Schema) -> Schema:
         self.schemas[name] = schema

@@ -75,3 +75,9 @@ def test_every_order_and_every_status_of_a_task_is_listed() -> None:
 
 async def test_the_node_serves_its_description(ask: Caller) -> None:
     assert (await ask.get("/openapi.json")).body == SPEC
+
+
+def test_the_description_avoids_what_makes_openapi_python_client_drop_fields() -> None:
+    for name, schema in SPEC["components"]["schemas"].items():
+        if "properties" in schema:
+            assert [list(each) for each in schema.get("allOf", ())] != [["$ref"]], f"{name} is taken for an alias"
