@@ -201,7 +201,7 @@ class _ProjectWaitReasonFinder:
             purpose = (
                 "The helper plans the unchecked items of BRIEF.md, so commit a change to them. If none runs, start one"
             )
-            remedies = [SuggestedCommand(purpose, "swoosh helper")]
+            remedies = [self._suggest_helper(purpose, "EXECUTION_PLAN_LOCKED")]
             if regions.cycle == 1 and self._registry.setting("council_plan") != PLAN_FROM_BRIEF:
                 setting = self._format_propose_command(
                     "SETTING_SET", CLUSTER, name="council_plan", value=PLAN_FROM_BRIEF
@@ -462,8 +462,14 @@ class _ProjectWaitReasonFinder:
         if opens_in_ms := self._compute_ms_until_window_opens(step):
             return WaitReason(what, ResponsibleParty.CLOCK, step, (), opens_in_ms)
         return WaitReason(
-            what, ResponsibleParty.HELPER, step, (SuggestedCommand("If no helper runs, start one", "swoosh helper"),)
+            what, ResponsibleParty.HELPER, step, (self._suggest_helper("If no helper runs, start one", step),)
         )
+
+    def _suggest_helper(self, purpose: str, step: str) -> SuggestedCommand:
+        if self._regions.meta.repository:
+            return SuggestedCommand(purpose, "swoosh helper")
+        purpose = "The helper needs a repository, so propose this step yourself. To see its inputs"
+        return SuggestedCommand(purpose, f"swoosh transitions {step}")
 
     def _predict_guard_refusals(self, step: str, inputs: dict[str, Any]) -> list[str]:
         """Predict why the guards of the transition ``step`` would refuse these inputs, and return the reasons.

@@ -154,6 +154,10 @@ def test_recovery_names_the_absent_members_and_both_ways_without_them(remedy):
     finish_cycle(solo)
 
 
+def test_a_project_without_a_repository_is_not_sent_to_the_helper():
+    assert waits(in_execution("PLAN"))[0].remedies[0].command == "swoosh transitions EXECUTION_PLAN_LOCKED"
+
+
 def test_a_cycle_that_has_lost_an_asset_says_so():
     solo = in_execution("WORK")
     assert remove_asset(solo)
