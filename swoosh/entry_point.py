@@ -6,6 +6,7 @@ That name is common, so somebody else's module may come first on Python's path. 
 from __future__ import annotations
 
 from importlib import import_module
+from importlib.machinery import PathFinder
 from importlib.util import find_spec
 
 _INTERRUPTED_EXIT_CODE = 130
@@ -15,8 +16,8 @@ def __getattr__(name: str) -> object:
     """Load the command as ``main``, unless another module hides its code."""
     if name != "main":
         raise AttributeError(name)
-    found, expected = find_spec("cluster"), __file__.replace("swoosh/entry_point.py", "cluster/__init__.py")
-    if found and found.origin and found.origin != expected:
+    found = find_spec("cluster")
+    if found and not PathFinder.find_spec("from_whoosh", found.submodule_search_locations or []):  # only ours has that
         raise SystemExit(
             f"Error: SWOOSH cannot load its package `cluster`, because {found.origin} has the same name and comes "
             "first on Python's path. Unset PYTHONPATH for this command, or give SWOOSH an environment of its own, as "

@@ -157,6 +157,7 @@ def test_a_transition_is_described() -> None:
     done = swoosh("transitions", "council-role-claimed", "-o", "json")
     found = json.loads(done.stdout)
     assert (found["name"], found["project"]) == ("COUNCIL_ROLE_CLAIMED", "any other")
+    assert "Council.PlannedRoles" in found["inputs"]["role"].pop("description") and "role" in found["example"]
     assert found["guards"] and found["signed_by"] and found["inputs"]["role"] == {"type": "text", "required": True}
     assert swoosh("transitions", "nope").exit_code == 1
 

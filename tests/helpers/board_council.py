@@ -28,7 +28,9 @@ class BoardCouncilStory:
         self.solo = solo = Solo(the_chart(), settings={"window_source": windows})
         solo.project = "atlas"
         drive(solo, lambda regions: regions.boot.phase == "LICENSED")
-        solo.propose("INGESTION_SOURCES_RESOLVED", {"sources": [f"git+https://git.example/atlas@{commit_of('start')}"]})
+        solo.propose(
+            "INGESTION_SOURCES_RESOLVED", {"sources": [f"git+https://git.example/atlas@{commit_of('ingested')}"]}
+        )
         drive(solo, lambda regions: regions.ingestion.phase == "READY")
         self.does("op", "COUNCIL_BOARD_SET")
         electorate = [solo.principals[name] for name in ELECTORS]

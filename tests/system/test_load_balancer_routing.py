@@ -46,7 +46,10 @@ async def balancer(nodes, start, tmp_path):
     async with AsyncExitStack() as stack:
         servers = [await stack.enter_async_context(RawTestServer(node.respond)) for node in nodes]
         stack.callback(nodes[0].released.set)
-        yield await asyncio.to_thread(start, Haproxy.of_nodes(tmp_path, [str(each.make_url("")) for each in servers]))
+        haproxy = Haproxy.of_nodes(tmp_path, [str(each.make_url("")) for each in servers])
+        # A probe that arrived while a server shuts down would leave its connection open.
+        stack.push_async_callback(asyncio.to_thread, haproxy.close)
+        yield await asyncio.to_thread(start, haproxy)
 
 
 async def ask(method, url, headers=None):

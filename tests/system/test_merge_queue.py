@@ -155,8 +155,8 @@ async def test_a_check_that_ends_during_a_pause_is_not_run_again(story, tmp_path
     merger, operator = await story.merger(), story.board("op").client
     check = merger._repository.check
 
-    async def pausing(*arguments):
-        result = await check(*arguments)
+    async def pausing(*arguments, **options):
+        result = await check(*arguments, **options)
         sure(await operator.propose("CONTROL_PAUSED", inputs={"reason": "lunch"}))
         return result
 
