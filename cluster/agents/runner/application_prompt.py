@@ -18,7 +18,10 @@ def format_port_paragraph(application: ApplicationEnvironment, shell: ShellAcces
         f"ports are not yours. Pass the number as an option or as `PORT={ports[0]} COMMAND`, run the server in the "
         f"background, and call it as in `curl -si http://127.0.0.1:{ports[0]}/`. Whatever still runs when you finish "
         "is stopped, so first wait for any result that you need."
-        + " Use your tool's option for the background, and write values out: `&`, `$NAME` and `$(…)` may be refused."
+        + (
+            " Use your tool's option for the background, and write values out: `&`, `$NAME` and `$(…)` may be refused."
+            " So may `PORT=` with another number. If the tests open the port too, run them before you start a server."
+        )
         * (shell is ShellAccess.TOOLS)
     )
 

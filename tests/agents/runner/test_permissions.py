@@ -232,6 +232,7 @@ async def test_an_agent_may_start_and_call_the_application_unless_a_stranger_wro
     words, prompt = await given(launcher(user), workspace)
     assert {f"Bash({each}:*)" for each in ("curl", "PORT=28001 npm start", "python manage.py")} <= set(words)
     assert "port 28001" in prompt and "> DB_NAME in .env" in prompt and "URL" in prompt and "private" not in prompt
+    assert "Bash(PORT=28002 npm test:*)" not in words and "`PORT=` with another number" in prompt
     words, prompt = await given(launcher(user), workspace, is_untrusted=True)
     assert [each for each in words if each.startswith("Bash")] == ["Bash(make test:*)"] and "28001" not in prompt
 
