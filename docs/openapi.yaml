@@ -3024,6 +3024,10 @@ components:
           additionalProperties: false
         suspended: {type: [string, "null"], description: "The reason, while this node stores entries and votes but decides no proposals"}
         caller_certificate_until: {type: [integer, "null"], description: "When the certificate for callers expires, in seconds since 1970; null without TLS"}
+        settings_compared:
+          type: object
+          description: "The connected members that have compared their settings with this node's, each with the settings that differ, including those for TLS and host names"
+          additionalProperties: {type: array, items: {type: string}}
         settings_differ:
           type: object
           description: "The settings that must be equal on all nodes and are not, each with the connected members that have another value than this node"

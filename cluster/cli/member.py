@@ -6,13 +6,17 @@ import click
 
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
-from cluster.cli.health_survey import fetch_health_of_members
-from cluster.cli.member_change import change
+from cluster.cli.health_survey import ClusterHealthSurvey, fetch_health_of_members
+from cluster.cli.member_change import LOOK_SECONDS, SETTINGS, allow_difference_option, change
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import add_unsupported_command, yes_option
 from cluster.cli.propose import ProposalToSign, register_proposal_command
 from cluster.cli.queries import fetch_state_or_exit
+from cluster.runtime.clock import SystemClock
 from swoosh.proposal import CLUSTER
+
+COMPARISON_SECONDS = 10.0
+"""How long `member replace` waits for the members to compare their settings with those of the returning node."""
 
 
 @click.group()
@@ -42,7 +46,7 @@ def list_members(connection: CommandConnection) -> None:
     nodes = connection.run_with_client(lambda client: fetch_state_or_exit(client, CLUSTER, "Members")).projection[
         "Members"
     ]["Nodes"]
-    waiting = run_async_command(_find_stores_awaiting_approval(connection))
+    waiting = _find_stores_awaiting_approval(run_async_command(fetch_health_of_members(connection)))
     document = {name: {**each, "Waiting": sorted(waiting.get(name, ()))} for name, each in nodes.items()}
     rows = [
         (name, each["Incarnation"] or None, each["Rejoined"], ", ".join(sorted(waiting.get(name, ()))) or None)
@@ -53,14 +57,16 @@ def list_members(connection: CommandConnection) -> None:
 
 @register_proposal_command(member, "An admin's key", epilog="Example: swoosh member replace node-2 --key admin.pem")
 @click.argument("node")
+@allow_difference_option
 @yes_option
-def replace(connection: CommandConnection, node: str, yes: bool) -> ProposalToSign:
+def replace(connection: CommandConnection, node: str, allowed: tuple[str, ...], yes: bool) -> ProposalToSign:
     """Accept NODE back into the cluster with a new store.
 
     Run this after a node has lost its data, and you have started it with `swoosh serve --rejoin`. The node can then
-    vote again.
+    vote again. The command stops if the node has other settings than the members.
     """
-    found = run_async_command(_find_stores_awaiting_approval(connection)).get(node, set())
+    survey = run_async_command(fetch_health_of_members(connection))
+    found = _find_stores_awaiting_approval(survey).get(node, set())
     if not found:
         exit_with_error(
             f"no node that answered sees a new store of {node} waiting for approval. Start it with "
@@ -73,19 +79,56 @@ def replace(connection: CommandConnection, node: str, yes: bool) -> ProposalToSi
             "ask again."
         )
     (incarnation,) = found
+    run_async_command(_exit_if_settings_differ(connection, survey, node, allowed))
     if not yes:
         print_message(f"The old store of {node} must never run again, on any machine.")
         click.confirm(f"Accept store {incarnation} in its place?", abort=True, err=True)
     return ProposalToSign("MEMBER_REJOINED", {"node": node, "incarnation": incarnation})
 
 
-async def _find_stores_awaiting_approval(connection: CommandConnection) -> dict[str, set[str]]:
+async def _exit_if_settings_differ(
+    connection: CommandConnection, survey: ClusterHealthSurvey, node: str, allowed: tuple[str, ...]
+) -> None:
+    """End the command unless ``node`` has the members' settings, apart from the ``allowed`` differences.
+
+    A new disk often gets an old copy of swoosh.toml, which may open reads that the members restrict.
+    """
+    clock = SystemClock()
+    deadline = clock.monotonic() + COMPARISON_SECONDS
+    while not (comparisons := _list_setting_comparisons(survey, node)) and SETTINGS not in allowed:
+        if clock.monotonic() >= deadline:
+            exit_with_error(
+                f"no member has compared its settings with those of {node} yet. Try again in a moment. If {node} runs "
+                f"an older release, upgrade it or add --allow-difference {SETTINGS}"
+            )
+        await clock.sleep(LOOK_SECONDS)
+        survey = await fetch_health_of_members(connection)
+    if differing := sorted({name for names in comparisons for name in names}.difference(allowed)):
+        options = " ".join(f"--allow-difference {name}" for name in differing)
+        exit_with_error(
+            f"{node} differs from the members in {', '.join(differing)}, so its store is not accepted. Correct its "
+            f"swoosh.toml, restart it without --rejoin, and run this command again. If it is intended, add {options}"
+        )
+
+
+def _list_setting_comparisons(survey: ClusterHealthSurvey, node: str) -> list[list[str]]:
+    """Return the differing settings for each member that has compared its settings with those of ``node``."""
+    comparisons = []
+    for report in (report for name, report in survey.reports.items() if name != node):
+        if "settings_compared" not in report:  # a node before 0.11.0 names only the differences that it has found
+            comparisons.append([name for name, others in report.get("settings_differ", {}).items() if node in others])
+        elif node in report["settings_compared"]:
+            comparisons.append(report["settings_compared"][node])
+    return comparisons
+
+
+def _find_stores_awaiting_approval(survey: ClusterHealthSurvey) -> dict[str, set[str]]:
     """Map each node to the ids of its new stores that an admin has not accepted yet.
 
     A store's id is also called its incarnation. Only the nodes that respond are consulted.
     """
     found: dict[str, set[str]] = {}
-    for answered in (await fetch_health_of_members(connection)).reports.values():
+    for answered in survey.reports.values():
         for peer in answered["consensus"]["peers"]:
             if peer["rejoining"]:
                 found.setdefault(peer["id"], set()).add(peer["incarnation"])

@@ -52,6 +52,13 @@ LOOK_SECONDS, REPORT_SECONDS = 0.25, 5.0
 RERUN_ADVICE = "run the same command again"
 ACCESS, SETTINGS = "access", "settings"
 """Names for --allow-difference: callers cannot use a new node, and its settings cannot be compared."""
+allow_difference_option = click.option(
+    "--allow-difference",
+    "allowed",
+    multiple=True,
+    metavar="NAME",
+    help="Continue although a new node differs from the members in NAME, as the command has reported. Repeatable.",
+)
 
 RequestedMembers = Mapping[str, Address | None]
 """Maps the name of each node that the user wants as a member after the change to the address that the user gave for
@@ -72,13 +79,7 @@ that node, or to None.
     show_default=True,
     help="Seconds to wait for the next members. After that the command exits with 75, and can be run again.",
 )
-@click.option(
-    "--allow-difference",
-    "allowed",
-    multiple=True,
-    metavar="NAME",
-    help="Continue although a new node differs from the members in NAME, as the command has reported. Repeatable.",
-)
+@allow_difference_option
 @create_key_option("An admin's key, if not that of --cluster or DIRECTORY/keys/admin.pem", required=False, known=False)
 @yes_option
 @add_connection_options

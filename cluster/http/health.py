@@ -113,6 +113,7 @@ async def get_health(request: web.Request) -> web.Response:
             "suspended": raft.suspended,
             "policy": node.secret_check.build_status(),
             "settings_differ": node.peer_checks.differing_settings(),
+            "settings_compared": node.peer_checks.map_members_to_differing_settings(),
             "outbound": node.outbound_rules.closed(None) or "open",
             "breakers": _hide_details(node.outbound_rules.list_open_breakers(), scope),
             "providers": _hide_details(get_provider_problems(node), scope) if is_leader(node) else None,

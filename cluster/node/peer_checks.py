@@ -29,7 +29,7 @@ from cluster.network.outbound import UnreachableError
 from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
 from cluster.network.seen_addresses import SeenAddress, SeenAddresses
 from cluster.node.fault_tolerance import MemberLink
-from cluster.node.shared_settings import DIGEST_KEY_BYTES, SettingDigests
+from cluster.node.shared_settings import DIGEST_KEY_BYTES, SettingDigests, collect_shared_settings
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.randomness import Entropy
 
@@ -125,6 +125,7 @@ class PeerConnectivityChecker:
     def set_config(self, config: NodeConfig) -> None:
         """Use the settings of ``config`` from now on when comparing this node's settings with those of its peers."""
         self._digests = SettingDigests(config)
+        self._shared_names = list(collect_shared_settings(config))
 
     # --- asking and answering -----------------------------------------------------------------------------------------
 
@@ -199,9 +200,12 @@ class PeerConnectivityChecker:
     def _record_peer_report(self, name: str, unreachable: Collection[str], differing: tuple[str, ...]) -> None:
         if (peer := self._statuses.get(name)) is None:
             return
-        if differing and differing != peer.differing:
-            _log.warning("settings differ", peer=name, settings=differing)
-        elif peer.differing and not differing:
+        before, now = (
+            tuple(each for each in names if each in self._shared_names) for names in (peer.differing, differing)
+        )
+        if now and now != before:
+            _log.warning("settings differ", peer=name, settings=now)
+        elif before and not now:
             _log.info("settings are equal again", peer=name)
         peer.unreachable, peer.differing, peer.reported_at = unreachable, differing, self._clock.monotonic()
 
@@ -285,9 +289,14 @@ class PeerConnectivityChecker:
         The list is empty if no member differs.
         """
         statuses = self._statuses.items()
-        return {
-            each: [name for name, peer in statuses if each in peer.differing] for each in self._digests.setting_names
-        }
+        return {each: [name for name, peer in statuses if each in peer.differing] for each in self._shared_names}
+
+    def map_members_to_differing_settings(self) -> dict[str, tuple[str, ...]]:
+        """Return each member that has compared its settings with this node's, with the settings that differ.
+
+        These include how callers may connect, because a new store must be equal in that too before it is accepted.
+        """
+        return {name: peer.differing for name, peer in self._statuses.items() if peer.reported_at > float("-inf")}
 
     def differing_settings(self) -> Mapping[str, list[str]]:
         """Return the shared settings for which some members have another value, each with those members."""

@@ -11,7 +11,7 @@ Only a setting's meaning is compared, and not the name of its file, the order of
 from __future__ import annotations
 
 import hmac
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 import msgspec
@@ -71,20 +71,13 @@ def collect_settings_required_to_join(config: NodeConfig) -> dict[str, Any]:
 
 
 class SettingDigests:
-    """Computes keyed digests of one configuration's shared settings, and compares them with those of other nodes."""
+    """Computes keyed digests of one configuration's settings, and compares them with those of other nodes."""
 
-    def __init__(
-        self, config: NodeConfig, select: Callable[[NodeConfig], dict[str, Any]] = collect_shared_settings
-    ) -> None:
-        values = select(config).items()
+    def __init__(self, config: NodeConfig) -> None:
+        values = collect_settings_required_to_join(config).items()
         self._hashes = {
             name: compute_raw_sha256(msgspec.json.encode((name, value), order="sorted")) for name, value in values
         }
-
-    @property
-    def setting_names(self) -> list[str]:
-        """Return the names of the settings that are compared between nodes."""
-        return list(self._hashes)
 
     def compute_digests(self, key: bytes) -> dict[str, bytes]:
         """Return the HMAC of each setting's value under ``key``, by the setting's name."""
@@ -123,10 +116,7 @@ class JoiningSettingsComparer:
 
     def set_config(self, config: NodeConfig) -> None:
         """Use the settings of ``config`` for all comparisons from now on."""
-        self._digests, self._secrets = (
-            SettingDigests(config, collect_settings_required_to_join),
-            tuple(sorted(config.secret_keys)),
-        )
+        self._digests, self._secrets = SettingDigests(config), tuple(sorted(config.secret_keys))
         self._own: MemberSettingDigests | None = None
 
     def build_setting_digests(self) -> MemberSettingDigests:

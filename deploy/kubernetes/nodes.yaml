@@ -80,18 +80,21 @@ spec:
             - {name: data, mountPath: /app/data, subPath: node}
             - {name: cluster, mountPath: /cluster, readOnly: true}
             - {name: identities, mountPath: /identity/age.key, subPathExpr: $(POD), readOnly: true}
+          # The Service sends connections to a deleted pod for a few more seconds.
+          lifecycle: {preStop: {exec: {command: [sleep, "5"]}}}
+          # The probes call from inside the pod, so that they also work with `plain_http = "loopback"`.
           # Restart only a process that does not respond. Restarting a node does not help a cluster without a leader.
           startupProbe:
-            httpGet: {path: /health/live, port: http}
+            exec: {command: [curl, -fsS, --noproxy, "*", "http://127.0.0.1:8080/health/live"]}
             periodSeconds: 2
             failureThreshold: 150
           livenessProbe:
-            httpGet: {path: /health/live, port: http}
+            exec: {command: [curl, -fsS, --noproxy, "*", "http://127.0.0.1:8080/health/live"]}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /health/ready, port: http}
+            exec: {command: [curl, -fsS, --noproxy, "*", "http://127.0.0.1:8080/health/ready"]}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2

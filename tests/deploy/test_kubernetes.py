@@ -100,6 +100,15 @@ def test_names_lead_to_pods(objects: Objects) -> None:
     assert nodes["serviceName"] == "swoosh-members" and nodes["replicas"] == 3
 
 
+def test_probes_call_from_loopback_and_a_stopping_pod_keeps_serving(objects: Objects) -> None:
+    pod = objects["StatefulSet", "swoosh"]["spec"]["template"]["spec"]
+    [node] = pod["containers"]
+    urls = [node[f"{kind}Probe"]["exec"]["command"][-1] for kind in ("startup", "liveness", "readiness")]
+    assert urls == [f"http://127.0.0.1:8080/health/{path}" for path in ("live", "live", "ready")]
+    program, seconds = node["lifecycle"]["preStop"]["exec"]["command"]
+    assert program == "sleep" and 2 <= int(seconds) <= pod["terminationGracePeriodSeconds"] - 30
+
+
 def test_a_new_license_does_not_bring_back_the_first_store(folder: Path) -> None:
     """A node that then lost its disk would start with it, and break what it promised since."""
     assert ("Secret", "swoosh-first-start") not in built(folder, ".")

@@ -172,6 +172,7 @@ class Desk:
             unreachable={},
             map_settings_to_differing_members=dict,
             differing_settings=dict,
+            map_members_to_differing_settings=dict,
             list_broken_links=lambda is_linked: [],
         )
         self.keys_needing_restart: list[str] = []

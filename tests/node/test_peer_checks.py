@@ -179,3 +179,15 @@ def test_a_setting_that_differs_is_named_and_changes_neither_readiness_nor_statu
         use("n2", "kept")
         group.run(3)
         assert [group.node(name).peer_checks.differing_settings() for name in group.names] == [{}, {}, {}]
+
+
+def test_how_callers_connect_is_compared_but_may_differ_between_members():
+    with Group(9) as group:
+        group.leading()
+        node = group.node("n2")
+        file = structs.replace(node.config.file, http=structs.replace(node.config.file.http, plain_http="nobody"))
+        node.peer_checks.set_config(replace(node.config, file=file))
+        group.run(3)
+        checks = group.node("n0").peer_checks
+        assert checks.map_members_to_differing_settings() == {"n1": (), "n2": ("http.plain_http",)}
+        assert checks.differing_settings() == {}

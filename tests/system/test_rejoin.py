@@ -7,9 +7,24 @@ import pytest
 from chaos.live import LiveCluster, swoosh
 from chaos.live.disk import wipe
 from tests.system.conftest import Found
-from tests.system.rejoining import REJOIN, replaced
+from tests.system.rejoining import REJOIN, replaced, wait_for_new_store
 
 VICTIM = "node-2"
+
+
+async def test_a_new_store_with_other_settings_is_accepted_only_on_request(found: Found) -> None:
+    cluster = found()
+    home = cluster.get_node_directory(VICTIM)
+    wipe(home)
+    file = home / "swoosh.toml"
+    file.write_text("projects_per_signer = 7\n" + file.read_text())
+    cluster.start("node-1", "node-3")
+    cluster.start(VICTIM, options=REJOIN)
+    await wait_for_new_store(cluster, VICTIM)
+
+    refused = cluster.run_cluster_command("member", "replace", VICTIM, "--yes")
+    assert refused.returncode == 1 and "differs from the members in projects_per_signer" in refused.stderr
+    await replaced(cluster, VICTIM, "--allow-difference", "projects_per_signer")
 
 
 @pytest.mark.extended
