@@ -50,10 +50,6 @@ demo: $(STAMP) ## Let a council of scripted agents turn a design brief into merg
 test: $(STAMP) ## Run the fast tests; about five minutes on two cores (FAILED=1 repeats those that failed)
 	@$(PYTEST) -n 2
 
-.PHONY: acceptance
-acceptance: $(STAMP) ## Test the design brief's five criteria on three real nodes under faults; needs HAProxy (SEED=)
-	@$(BIN)/python -m chaos acceptance $(if $(SEED),--seed $(SEED))
-
 .PHONY: format
 format: $(STAMP) ## Format the code as `make check` requires
 	@$(BIN)/ruff check --fix-only --quiet
@@ -83,6 +79,10 @@ test-all: $(STAMP) ## Run all checks and test suites, the long simulations and t
 	  'make sim-operations SEEDS=30' 'make sim-operations-mutants' 'make sim-councils SEEDS=30' 'make sim-councils-mutants'
 
 ##@ More checks and tests
+
+.PHONY: acceptance
+acceptance: $(STAMP) ## Test the design brief's five criteria on three real nodes under faults; needs HAProxy (SEED=)
+	@$(BIN)/python -m chaos acceptance $(if $(SEED),--seed $(SEED))
 
 BIOME_VERSION := 2.6.12
 BIOME         := $(TOOLS)/biome-$(BIOME_VERSION)/node_modules/.bin/biome

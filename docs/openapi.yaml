@@ -5414,7 +5414,7 @@ components:
         "id": {"type": "string", "description": "The criterion's `Id`, copied from the brief's `Goal.Brief.Criteria`."}
         "verdict": {"type": "string", "description": "Your verdict: `met`, `unmet` or `cannot_tell`. Only `unmet` opens the brief for another plan."}
         "evidence": {"type": "string", "minLength": 1, "maxLength": 1000, "description": "What you ran or read, as free text."}
-        "basis": {"type": "string", "description": "Says whether the transcript shows that the verifier `tried` this, only `read` it, or done `nothing`."}
+        "basis": {"type": "string", "description": "Says whether the transcript shows that the verifier `tried` this, only `read` it, or did `nothing`."}
         "source": {"type": "string", "minLength": 1, "maxLength": 600, "description": "Names the command or file in the transcript that shows it."}
       additionalProperties: false
 

@@ -9,16 +9,19 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Callable
+from dataclasses import replace
 from enum import StrEnum
 
 from chaos.simulation.agents.programs import Planner, Program, ScriptedLauncher
 from chaos.simulation.agents.repository import FakeWorkspace
 from chaos.simulation.agents.truth import Act, Nature, Trait, World
 from cluster.agents.interfaces import AgentJob, Workspace
+from cluster.agents.policy.runs import FinishedAgentRun, ToolKind, ToolUse
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, Brief, TaskState
 
 BRIEF, VERIFICATION = "brief", "verify-brief"
+TRIED_COMMAND = "make wishes"
 NEVER_MET = "wish-perfection"
 """No verifier is ever content with this wish."""
 UNASKED_PLANS_MAX = 4
@@ -75,6 +78,9 @@ class _BriefPlanner(_BriefProgram):
 
 
 class _Verifier(_BriefProgram):
+    async def run(self) -> FinishedAgentRun:
+        return replace(await super().run(), tool_uses=(ToolUse(ToolKind.SHELL, TRIED_COMMAND),))
+
     def _habit(self, habits: tuple[Act, ...], otherwise: Act) -> Act:
         return Act.FAIL if self._chance("crashes") < 0.15 else super()._habit(habits, otherwise)
 
@@ -86,6 +92,7 @@ class _Verifier(_BriefProgram):
                 "id": each.id,
                 "verdict": "met" if each.id in built else "unmet",
                 "evidence": f"Saw {self._brief.revision}",
+                "source": TRIED_COMMAND,
             }
             for each in self._brief.criteria[act is Act.PROPOSE_BADLY :]
         ]

@@ -251,7 +251,7 @@ class CriterionResultInput(Inputs, frozen=True):
     evidence: Evidence
     """What you ran or read, as free text."""
     basis: str | UnsetType = UNSET
-    """Says whether the transcript shows that the verifier ``tried`` this, only ``read`` it, or done ``nothing``."""
+    """Says whether the transcript shows that the verifier ``tried`` this, only ``read`` it, or did ``nothing``."""
     source: CriterionText | UnsetType = UNSET
     """Names the command or file in the transcript that shows it."""
 

@@ -102,9 +102,7 @@ class VerifierTranscript:
             *(x.found for name in named for x in self._find_commands(name) if name not in read),
             *(x.found for x in self._commands if x.words[1:] and _has_phrase(evidence, " ".join(x.words))),
             *(x.found for x in self._commands for name in scripts if _has_file(x.words, name)),
-            *(
-                FoundBasis(VerdictBasis.TRIED, url) for url in self._urls if _has_phrase(text, url)
-            ),  # such as with a browser
+            *(FoundBasis(VerdictBasis.TRIED, url) for url in self._urls if _has_phrase(text, url)),
             *(FoundBasis(VerdictBasis.READ, name) for name in read),
         ]
         return min(found, key=lambda each: each.basis is not VerdictBasis.TRIED, default=None)
