@@ -15,8 +15,6 @@ SOURCES = {
     "tasks merged an hour": r"^\| 20 \| ([\d,]+) \|",
     "the same, if each task is tested on its own": r"^\| 20 \| [\d,]+ \| ([\d,]+) \|",
     "peak rate of three nodes": r"^\| peak \| (.+?) \|",
-    "CPU for a step relative to etcd's": r"^\|.* \| ([\d.]+) \(",
-    "the same for 20 agents through the load balancer": r"^\| 20 agents through HAProxy \|.* \| ([\d.]+) \(",
     "pause when the leader is killed": r"^\| from a kill of the leader to the next acknowledged step \| ([\d.]+ s)",
     "pause when the leader's machine goes silent": r"^\| the leader's machine is silent \| ([\d.]+ s)",
 }

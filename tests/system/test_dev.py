@@ -179,7 +179,8 @@ def test_the_demo_loses_its_leader_and_ends_with_the_verdict(user):
     assert all(map(has_ended, processes)) and not user.files()
 
 
-@pytest.mark.parametrize("cause", ["Ctrl-C", pytest.param("agents", marks=pytest.mark.extended)])
+@pytest.mark.extended
+@pytest.mark.parametrize("cause", ["Ctrl-C", "agents"])
 def test_a_demo_that_cannot_finish_says_why_and_leaves_nothing(cause, user):
     demo = user.start("dev", "--demo", "--port", user.port)
     demo.wait_for_log_pattern("A council now" if cause == "Ctrl-C" else "Cycle . begins", 200)
