@@ -221,6 +221,10 @@ class ConfigFile(ConfigSection, frozen=True, kw_only=True):
     """File with the age key that decrypts this node's sealed files; may be a descriptor such as `/dev/fd/3`."""
     data: str = "."
     """Directory for the store and, by default, the snapshots."""
+    empty_disk: Literal["stop", "wait"] = "stop"
+    """What a node does if `data` has no store: `stop`, or `wait` without a vote for `swoosh bootstrap` or `swoosh
+    member replace`.
+    """
     snapshots: str = ""
     """Directory for snapshots; by default `snapshots` below `data`."""
     scrub_seconds: PositiveInt = 86_400
