@@ -1,0 +1,176 @@
+"""Defines what a platform's module must provide, and the description of a cluster that it gets.
+
+A platform only computes: it may read files, but it writes none and starts no program. Its methods raise
+``Misconfigured`` for bad input, with a message that says what to do.
+
+The script ``apply`` is the same on all platforms. In the cluster's directory, it runs `swoosh prepare`, checks what
+``REVISION_SCRIPT`` prints, and runs ``APPLY_SCRIPT``. Both scripts are run with `sh`, and get its arguments.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from importlib import import_module
+from pathlib import Path
+from typing import ClassVar
+
+from cluster.config import Address
+from cluster.config.file import ConfigFile
+from cluster.runtime.paths import is_dir
+
+HTTP_PORT, PEER_PORT = 8080, 8180
+GENERATED_FOLDER = "generated"
+APPLY_SCRIPT = "apply.sh"
+"""Names the generated script that records the revision at the platform, and brings the nodes up to date."""
+REVISION_SCRIPT = "revision.sh"
+"""Names the generated script that prints the recorded revisions, separated by white space, or nothing if there is none.
+
+It must work while all nodes are down, and fail if the platform cannot be asked.
+"""
+
+
+class PlatformName(StrEnum):
+    """Lists the values of `swoosh init --for`. Each is a module of this package, with an object ``PLATFORM``."""
+
+    KUBERNETES = "kubernetes"
+    COMPOSE = "compose"
+    SWARM = "swarm"
+    SYSTEMD = "systemd"
+
+
+@dataclass(frozen=True, slots=True)
+class NodeLocation:
+    """Says where a node runs."""
+
+    name: str
+    http: Address
+    """The load balancer reaches the node here."""
+    peer: Address
+    """The other nodes reach it here."""
+    machine: str | None = None
+    """Is the machine that the user has named for it, if any."""
+
+
+@dataclass(frozen=True, slots=True)
+class NewDeployment:
+    """Holds what the user has told `swoosh init --for` or `swoosh convert`."""
+
+    directory: Path
+    nodes: tuple[NodeLocation, ...]
+    image: str | None
+    is_converted: bool = False
+    """Says that the nodes already run from the released files in deploy/, and must keep their disks."""
+
+
+@dataclass(frozen=True, slots=True)
+class FileSet:
+    """Lists the files that one recipient gets. They are all directly in ``folder``, which is an absolute path."""
+
+    folder: Path
+    digests: Mapping[str, str]
+    """Maps each file's name to the SHA-256 of its content, in hexadecimal."""
+    digest: str
+    """Changes whenever a file is changed, added or removed."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeDescription:
+    """Describes a node, which is a member or about to become one."""
+
+    location: NodeLocation
+    secrets: FileSet
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterDescription:
+    """Describes a cluster whose files `swoosh prepare` has checked."""
+
+    directory: Path
+    """Is an absolute path."""
+    cluster_id: str
+    revision: str
+    """Identifies this state of the directory, so that an outdated copy is noticed. It is valid as a label's value.
+
+    Recording it must restart no node.
+    """
+    nodes: tuple[NodeDescription, ...]
+    """During a change of members, this has both the present and the next ones."""
+    config: FileSet
+    helper: FileSet
+    backup: FileSet
+    settings: ConfigFile
+    """Is the shared `swoosh.toml`, as the first node reads it."""
+    tls_names: tuple[str, ...]
+    """Lists the DNS names and IP addresses in the certificate for callers."""
+
+    @property
+    def has_tls(self) -> bool:
+        """Return whether the nodes offer TLS to callers. ``settings.http.plain_http`` says whether they require it."""
+        return bool(self.settings.http.tls_certificate)
+
+
+class Platform(ABC):
+    """Adapts a cluster's directory to one way of running nodes."""
+
+    settings_file: ClassVar[str]
+    """Names the file in the cluster's directory in which the user sets the image, ports and placement."""
+
+    @abstractmethod
+    def locate_node(self, name: str, machine: str | None) -> NodeLocation:
+        """Choose the addresses of a new node. ``machine`` is the text from `--at`, or from `NAME=MACHINE`."""
+
+    def check_members(self, names: Sequence[str]) -> None:  # noqa: B027
+        """Raise ``Misconfigured`` if the platform cannot run exactly these nodes."""
+
+    def list_trusted_proxies(self, deployment: NewDeployment) -> tuple[str, ...]:
+        """Return the first value of `http.trusted_proxies`."""
+        return ()
+
+    @abstractmethod
+    def render_settings(self, deployment: NewDeployment) -> str:
+        """Return the first text of ``settings_file``, which SWOOSH never overwrites."""
+
+    @abstractmethod
+    def find_endpoint(self, directory: Path, nodes: Sequence[NodeLocation]) -> Address:
+        """Return the one address at which the workstation reaches the cluster, according to ``settings_file``."""
+
+    @abstractmethod
+    def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
+        """Return the content of ``GENERATED_FOLDER`` by relative path, with both scripts and without private keys."""
+
+    def list_commands_before_bootstrap(self, directory: Path) -> tuple[str, ...]:
+        """Return what a person must type between ``apply`` and `swoosh bootstrap`, such as forwarding a port."""
+        return ()
+
+
+def load_platform(name: PlatformName) -> Platform:
+    """Return the platform with this name."""
+    platform: Platform = import_module(f"{__package__}.{name}").PLATFORM
+    return platform
+
+
+def build_node_variables(node: str, *, secrets: str, data: str) -> dict[str, str]:
+    """Return the variables of a node that finds its own files in the folder ``secrets``, and its store in ``data``."""
+    return {
+        "SWOOSH_NODE": node,
+        "SWOOSH_DATA": data,
+        "SWOOSH_IDENTITY": f"{secrets}/age.key",
+        "SWOOSH_KEY": f"{secrets}/node.pem.age",
+        "SWOOSH_PEER_CERTIFICATES": secrets,
+    }
+
+
+def find_deploy_path(name: str) -> Path:
+    """Return the file or folder ``name`` of deploy/, which is in this package, or at the top of a source tree."""
+    package = Path(__file__).parents[1]
+    return (package if is_dir(package / "deploy") else package.parents[1]) / "deploy" / name
+
+
+def read_deploy_folder(name: str, *, into: str) -> dict[str, bytes]:
+    """Read all files below the folder ``name`` of deploy/, and return them by their paths below ``into``."""
+    folder = find_deploy_path(name)
+    paths = (path for path in sorted(folder.rglob("*")) if not is_dir(path))
+    return {str(into / path.relative_to(folder)): path.read_bytes() for path in paths}
