@@ -1045,6 +1045,18 @@ paths:
           description: "An archive that begins with `backup.json`, which names the cluster and has the digest of every file. The files follow"
           content: {application/x-tar: {schema: {type: string, format: binary}}}
         "404": {$ref: "#/components/responses/Refused"}
+  /admin/bootstrap:
+    post:
+      <<: *order
+      summary: "Take a step of `swoosh bootstrap` on a node whose disk is empty. Any other node refuses it"
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/BootstrapOrder"}}}
+      responses:
+        <<: *orderAnswers
+        "200":
+          description: "How far the node has come. An order that is not due changes nothing"
+          content: {application/json: {schema: {$ref: "#/components/schemas/EmptyDisk"}}}
   /snapshots:
     get:
       tags: [health]
@@ -1902,6 +1914,29 @@ components:
         signer: {type: string, description: "A key with the role `admin`"}
         to: {type: [string, "null"], description: "The order's target. For transfer-leadership it is the next leader, for outbox-retry an outbox, and for outbox-pass-over a record, as `outbox/project/seq`"}
         signature: {type: string, description: "A signature of kind `order`"}
+      additionalProperties: false
+
+    BootstrapOrder:
+      type: object
+      required: [order, stores, signer, signature]
+      properties:
+        order: {enum: [bootstrap-data, bootstrap-prepare, bootstrap-commit], description: "The step. Only a restore sends data"}
+        stores: {type: object, additionalProperties: {type: string}, description: "For each member of the genesis, `empty_disk.store` from its `/health`"}
+        offset: {type: integer, description: "Where `data` begins in the backup; by default 0"}
+        data: {type: string, description: "A piece of the backup, in Base64; by default empty"}
+        signer: {type: string, description: "A key that has the role `admin` in the genesis"}
+        signature: {type: string, description: "A signature of kind `order` over all other fields, with the digest of the piece as `data`"}
+      additionalProperties: false
+
+    EmptyDisk:
+      type: object
+      description: "The state of a node that has no store yet"
+      required: [store, phase, received_bytes, problem]
+      properties:
+        store: {type: string, description: "The random id that its store will have"}
+        phase: {enum: [empty, preparing, failed, prepared, committed]}
+        received_bytes: {type: integer, description: "How much of a restore's backup has arrived"}
+        problem: {type: [string, "null"], description: "Why the store could not be made, or null"}
       additionalProperties: false
 
     GuardOutcome:
@@ -2986,6 +3021,8 @@ components:
               description: "For each peer that is installing a snapshot, the index from which this node keeps the log for it"
               additionalProperties: {type: integer}
           additionalProperties: false
+        empty_disk: {$ref: "#/components/schemas/EmptyDisk"}
+        bootstrap: {type: [string, "null"], description: "The hash of the bootstrap that began this store's cluster, or null. Stores whose hashes differ never link"}
         lastSnapshotHLC: {type: [string, "null"]}
         walLag: {type: integer}
         licensed: {type: [boolean, "null"]}

@@ -9,10 +9,10 @@
 
 With `--agents` before the command, workers, reviewers and mergers run on the nodes. With `--councils`, they work as
 a council. With `--members`, an operator changes the members. With `--operations`, all clocks also jump and all disks
-run low. None goes with `hours`.
+run low. With `--bootstraps`, disks begin empty, and volumes go missing and come back. None goes with `hours`.
 
 `seeds` adds its totals to out/simulation.jsonl, `mutants` each planted bug to out/mutants.jsonl. The files of
-`--agents` begin with agent-, and likewise those of the other flags with council-, member- and operation-.
+`--agents` begin with agent-, and likewise those of the other flags with bootstrap-, council-, member- and operation-.
 
 Exit status 0: nothing was found; 1: a promise was broken; 3: the runs put nothing to the test.
 """
@@ -44,7 +44,7 @@ from chaos.simulation.mutants import Mutant
 from chaos.simulation.plan import Plan
 from chaos.simulation.plant_mutant import FOUND_STATUS, VARIABLE
 from chaos.simulation.shrink import shrink
-from chaos.simulation.subjects import AGENTS, COUNCILS, MEMBERS, NODES, OPERATIONS, Subject, plant, run_with_planted_bug
+from chaos.simulation.subjects import FLAGGED_SUBJECTS, NODES, Subject, plant, run_with_planted_bug
 
 REPEATED = 100
 """One seed in this many is run again in a process with another hash seed. Both runs must be equal."""
@@ -54,9 +54,9 @@ def main(arguments: list[str]) -> int:
     """Parse and go."""
     parser = argparse.ArgumentParser(prog="python -m chaos.simulation", allow_abbrev=False)
     subjects = parser.add_mutually_exclusive_group()
-    for each in (AGENTS, COUNCILS, MEMBERS, OPERATIONS):
+    for each in FLAGGED_SUBJECTS:
         subjects.add_argument(each.flag, action="store_true")
-    subject = next((each for each in (AGENTS, COUNCILS, MEMBERS, OPERATIONS) if each.flag in arguments), NODES)
+    subject = next((each for each in FLAGGED_SUBJECTS if each.flag in arguments), NODES)
     parser.add_argument("--cache-one-project", action="store_true", help="in every seed, not only in the odd ones")
     commands = parser.add_subparsers(dest="command", required=True)
     many = commands.add_parser("seeds")

@@ -205,7 +205,7 @@ class Checks(NodeObserver):
         holders = [
             host.name
             for host in (self._hosts[name] for name in members)
-            if any(_keeps(disk, index, entry) for disk in (host.kv.durable_tables, *host.lost))
+            if any(keeps_entry(disk, index, entry) for disk in (host.kv.durable_tables, *host.lost))
         ]
         if 2 * len(holders) <= len(members):
             self.broken(
@@ -301,7 +301,7 @@ def _base(host: NodeHost) -> KeyValue | None:
     return next((host.shelf.get_store_copy(index) for index in taken if index + 1 >= first > 1), None)
 
 
-def _keeps(disk: MemoryTables, index: int, entry: bytes) -> bool:
+def keeps_entry(disk: MemoryTables, index: int, entry: bytes) -> bool:
     """Whether a disk holds this entry: in its log, or in the state if the log was cut behind it."""
     first = int.from_bytes(disk.keys[ColumnFamily.LOG][0]) if disk.keys[ColumnFamily.LOG] else 0
     return index < first or disk.get(ColumnFamily.LOG, index.to_bytes(8)) == entry

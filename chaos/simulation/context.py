@@ -90,7 +90,7 @@ def make_context(plan: Plan, loop: VirtualLoop, log: Log) -> Context:
         nonce=f"{plan.seed:0{2 * genesis_document.NONCE_BYTES}x}"[-2 * genesis_document.NONCE_BYTES :],
         nodes=first,
         identities=(*nodes, *clients),
-        settings={"auto_rejoin": True, "license_grace_ms": GRACE_MS, **skew},
+        settings={"auto_rejoin": plan.auto_rejoin, "license_grace_ms": GRACE_MS, **skew},
         chart_hash=the_chart().hash,
         insecure=False,
         created_ms=EPOCH_US // 1000,

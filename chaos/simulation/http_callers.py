@@ -14,9 +14,10 @@ from urllib.parse import urlsplit
 
 from chaos.simulation.context import Context
 from chaos.simulation.http import Server, reply_of, request_bytes
-from cluster.network.outbound import OutboundCall, UnreachableError
+from cluster.network.outbound import BOOTSTRAP_HEADER, OutboundCall, UnreachableError
 from cluster.network.outbound import Reply as OutsideReply
 from cluster.runtime.clock import Clock, WakeupSignal, wait_for_future_or_deadline
+from cluster.storage.bootstrap import Bootstrap
 from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost, StreamRefused
 
 LATENCY = (0.0002, 0.003)
@@ -107,14 +108,16 @@ def _repeat(server: Server, raw: bytes) -> None:
 class PeerHttp:
     """From a node to another: `cluster.network.outbound.PeerHttpClient`, with the same errors."""
 
-    def __init__(self, context: Context, me: str, clock: Clock) -> None:
+    def __init__(self, context: Context, me: str, clock: Clock, bootstrap: Bootstrap | None = None) -> None:
         self._context, self._me, self._clock = context, me, clock
+        self._headers = {"Content-Type": "application/msgpack"}
+        self._headers |= {BOOTSTRAP_HEADER: bootstrap.hash} if bootstrap else {}
         self._count = 0
 
     async def send(self, peer: str, path: str, body: AsyncIterable[bytes] | None) -> tuple[int, bytes]:
         """Raises Unreachable."""
         assert body is not None, "no member is asked by GET here"
-        context, headers = self._context, {"Content-Type": "application/msgpack"}
+        context, headers = self._context, self._headers
         await self._connect(peer)
         sent, count = b"".join([part async for part in body]), self._count
         server = context.servers.get(peer)

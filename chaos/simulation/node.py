@@ -32,6 +32,7 @@ from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security.tls import PeerName
 from cluster.storage import layout
+from cluster.storage.bootstrap import Bootstrap, encode_first_documents, read_bootstrap
 from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch
 from cluster.storage.purge import MemoryErasurePurger
 from cluster.storage.store import INITIAL_POSITION, Store
@@ -59,6 +60,9 @@ class NodeObserver(Observer):
 
     def on_answer(self, process: NodeProcess, data: bytes) -> None:
         """A client gets these bytes."""
+
+    def on_peer_answer(self, process: NodeProcess, member: str, request: bytes, answer: bytes) -> None:
+        """Another node gets this answer to its call."""
 
     def on_outside_call(self, process: NodeProcess) -> None:
         """A request leaves for an outside system."""
@@ -105,10 +109,10 @@ class NodeHost(Host["NodeProcess"]):
         self.is_off = True
         self.kill()
 
-    def fill(self, incarnation: bytes, *, rejoining: bool) -> None:
+    def fill(self, incarnation: bytes, *, rejoining: bool, bootstrap: Bootstrap | None = None) -> None:
         context = self.context
         self.flipped, self.forgot = None, False
-        documents = {"genesis": genesis_document.encode(context.genesis)}
+        documents = encode_first_documents(context.genesis, bootstrap)
         Store.create(
             self.kv, genesis_document.build_initial_rows(context.genesis, context.chart), INITIAL_POSITION, documents
         )
@@ -229,7 +233,7 @@ class NodeProcess(Process):
             place=host.place,
             purger=MemoryErasurePurger(host.kv),
             transport=self.transport,
-            peers=PeerHttp(context, self.name, self.clock),
+            peers=PeerHttp(context, self.name, self.clock, read_bootstrap(host.kv)),
             send=OutsideHttp(context, self._ask_outside, self.clock, (self.name, host.starts)).send,
             free_bytes=host.free_bytes,
             check_snapshot=self._check_snapshot,
@@ -295,8 +299,7 @@ class NodeProcess(Process):
             self.run_when_awake(partial(self._connect, raw, answer, member))
         else:
             answer.set_result(b"")
-        if member is None:
-            answer.add_done_callback(self._answered)
+        answer.add_done_callback(partial(self._answered, member, raw))
         return answer
 
     def stream(self, raw: bytes, receive: Callable[[bytes], None]) -> asyncio.Future[bytes]:
@@ -322,6 +325,10 @@ class NodeProcess(Process):
         answer.add_done_callback(lambda _: self._open.pop(connection, None))
         return connection
 
-    def _answered(self, answer: asyncio.Future[bytes]) -> None:
-        if not answer.cancelled() and answer.result():
+    def _answered(self, member: str | None, request: bytes, answer: asyncio.Future[bytes]) -> None:
+        if answer.cancelled() or not answer.result():
+            return
+        if member is None:
             self.host.observer.on_answer(self, answer.result())
+        else:
+            self.host.observer.on_peer_answer(self, member, request, answer.result())

@@ -80,6 +80,8 @@ class Plan(msgspec.Struct, frozen=True, omit_defaults=True):
     """Nodes take snapshots and scrub their stores so many times more rarely than a run of seconds needs."""
     max_skew_ms: int = SKEW_MS
     """The cluster's setting. Only if it is longer than the period could an old request be applied again."""
+    auto_rejoin: bool = True
+    """The cluster's setting. Without it, only an admin accepts a new store."""
     wall_offsets_us: tuple[int, ...] = ()
     steps: tuple[Step, ...] = ()
 

@@ -91,7 +91,11 @@ class Simulation:
     """One run."""
 
     def __init__(
-        self, plan: Plan, systems: type[OutsideSystems] = OutsideSystems, checks: type[Checks] = Checks
+        self,
+        plan: Plan,
+        systems: type[OutsideSystems] = OutsideSystems,
+        checks: type[Checks] = Checks,
+        host: type[NodeHost] = NodeHost,
     ) -> None:
         self._loop = loop = VirtualLoop()
         asyncio.set_event_loop(loop)
@@ -109,7 +113,7 @@ class Simulation:
         self._checks = checks(context, self._hosts, self._systems)
         self._clients = Clients(context)
         for name in plan.names:
-            self._hosts[name] = NodeHost(context, self._systems, name, self._checks)
+            self._hosts[name] = host(context, self._systems, name, self._checks)
         for name, offset in zip(plan.names, plan.wall_offsets_us, strict=False):
             self._hosts[name].set_wall_offset(offset)
         self._faults = Faults(context, self._hosts, self._systems, self._checks)

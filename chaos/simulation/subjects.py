@@ -1,4 +1,4 @@
-"""What can be simulated: nodes with their callers, changes of their members, wrong clocks and low disks, and agents."""
+"""What can be simulated: nodes and callers, bootstraps, changes of members, wrong clocks and low disks, and agents."""
 
 from __future__ import annotations
 
@@ -17,6 +17,9 @@ from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.merge_checks import BATCH, BISECTION
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
+from chaos.simulation.bootstraps import mutants as bootstrap_mutants
+from chaos.simulation.bootstraps import plan as bootstrap_plan
+from chaos.simulation.bootstraps import run as bootstrap_run
 from chaos.simulation.checks import CRASH, Checks
 from chaos.simulation.members import mutants as member_mutants
 from chaos.simulation.members import plan as member_plan
@@ -69,7 +72,16 @@ OPERATIONS = Subject(
     operation_mutants.MUTANTS,
     operation_run.EXPECTED,
 )
-ALL_MUTANTS = {**NODES.mutants, **AGENTS.mutants, **COUNCILS.mutants, **MEMBERS.mutants, **OPERATIONS.mutants}
+BOOTSTRAPS = Subject(
+    "--bootstraps",
+    "bootstrap-",
+    bootstrap_plan.make,
+    bootstrap_run.run,
+    bootstrap_mutants.MUTANTS,
+    bootstrap_run.EXPECTED,
+)
+FLAGGED_SUBJECTS = (AGENTS, BOOTSTRAPS, COUNCILS, MEMBERS, OPERATIONS)
+ALL_MUTANTS = {name: mutant for each in (NODES, *FLAGGED_SUBJECTS) for name, mutant in each.mutants.items()}
 _broken_invariants: list[str] = []
 """What the reducer's own checker has found in the current run. To a caller, that looks like a crash."""
 

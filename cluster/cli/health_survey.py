@@ -162,6 +162,7 @@ class ClusterHealthSurvey:
         data that seems to need a token, but that anybody can read.
         """
         yield from self.unasked.values()
+        yield from self.describe_bootstrap_differences()
         yield from self.describe_member_changes()
         yield from self.describe_setting_differences()
         if self._has_outdated_active_chart():
@@ -180,6 +181,19 @@ class ClusterHealthSurvey:
         """
         newest = [each.get("charts", [None])[0] not in (None, each.get("chart_hash")) for each in self.reports.values()]
         return bool(newest) and all(newest) and not (self.silent or self.unasked)
+
+    def describe_bootstrap_differences(self) -> Iterator[str]:
+        """Warn if the cluster was begun twice, and nodes of both beginnings run."""
+        groups: dict[str | None, list[str]] = {}
+        for node, report in sorted(self.reports.items()):
+            if "empty_disk" not in report:
+                groups.setdefault(report.get("bootstrap"), []).append(node)
+        if len(groups) > 1:
+            sides = " and of ".join(map(", ".join, groups.values()))
+            yield (
+                f"The stores of {sides} come from different bootstraps, and never link. "
+                "Mount the disks that belong together; `swoosh verify` shows what each holds."
+            )
 
     def describe_member_changes(self) -> Iterator[str]:
         """Describe a membership change in progress, and any former members that are still among the endpoints."""
@@ -237,7 +251,8 @@ class ClusterHealthSurvey:
             if report := self.reports.get(node):
                 consensus = report["consensus"]
                 applied = consensus["last_applied"]
-                log = (consensus["role"], consensus["term"], consensus["commit_index"], applied, newest - applied)
+                role = "waiting" if "empty_disk" in report else consensus["role"]
+                log = (role, consensus["term"], consensus["commit_index"], applied, newest - applied)
                 details, problem = report, problem or report.get("reason")
             elif is_reached and member.get("role", "unknown") != "unknown":
                 log = tuple(member[name] for name in ("role", "term", "commit_index", "applied_index", "lag"))

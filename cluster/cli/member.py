@@ -62,15 +62,17 @@ def list_members(connection: CommandConnection) -> None:
 def replace(connection: CommandConnection, node: str, allowed: tuple[str, ...], yes: bool) -> ProposalToSign:
     """Accept NODE back into the cluster with a new store.
 
-    Run this after a node has lost its data, and you have started it with `swoosh serve --rejoin`. The node can then
-    vote again. The command stops if the node has other settings than the members.
+    Run this once a node that has lost its data runs again with an empty disk. It can then vote again. The command
+    stops if the node has other settings than the members.
     """
-    survey = run_async_command(fetch_health_of_members(connection))
+    survey = run_async_command(_wait_for_new_store(connection, node))
+    if "empty_disk" in survey.reports.get(node, ()):
+        exit_with_error(f"{node} has no store to accept: {survey.reports[node]['reason']}")
     found = _find_stores_awaiting_approval(survey).get(node, set())
     if not found:
         exit_with_error(
-            f"no node that answered sees a new store of {node} waiting for approval. Start it with "
-            "`swoosh serve --rejoin`; `swoosh member list` shows the waiting stores. If it runs, try again in a "
+            f"no node that answered sees a new store of {node} waiting for approval. Start it with an empty disk, or "
+            "with `swoosh serve --rejoin`; `swoosh member list` shows the waiting stores. If it runs, try again in a "
             "moment: it restarts once it has installed a snapshot."
         )
     if len(found) > 1:
@@ -84,6 +86,19 @@ def replace(connection: CommandConnection, node: str, allowed: tuple[str, ...], 
         print_message(f"The old store of {node} must never run again, on any machine.")
         click.confirm(f"Accept store {incarnation} in its place?", abort=True, err=True)
     return ProposalToSign("MEMBER_REJOINED", {"node": node, "incarnation": incarnation})
+
+
+async def _wait_for_new_store(connection: CommandConnection, node: str) -> ClusterHealthSurvey:
+    """Give ``node`` the command's timeout to start and make its store, unless waiting cannot help."""
+    clock = SystemClock()
+    deadline = clock.monotonic() + connection.timeout
+    while True:
+        survey = await fetch_health_of_members(connection)
+        is_ready = node in survey.reports and not survey.reports[node]["missing"]
+        may_come = survey.leader and node in survey.member_ids and not is_ready
+        if node in _find_stores_awaiting_approval(survey) or not may_come or clock.monotonic() >= deadline:
+            return survey
+        await clock.sleep(LOOK_SECONDS)
 
 
 async def _exit_if_settings_differ(
@@ -106,8 +121,8 @@ async def _exit_if_settings_differ(
     if differing := sorted({name for names in comparisons for name in names}.difference(allowed)):
         options = " ".join(f"--allow-difference {name}" for name in differing)
         exit_with_error(
-            f"{node} differs from the members in {', '.join(differing)}, so its store is not accepted. Correct its "
-            f"swoosh.toml, restart it without --rejoin, and run this command again. If it is intended, add {options}"
+            f"{node} differs from the members in {', '.join(differing)}, so its store is not accepted. Give it their "
+            f"swoosh.toml, restart it, and run this command again. If it is intended, add {options}"
         )
 
 

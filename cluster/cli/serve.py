@@ -1,8 +1,9 @@
 """Implements ``swoosh serve``, which runs one node until SIGTERM.
 
-This command opens the real parts of a node: clock, disk, sockets and certificates. It never creates a missing store. A
-node that lost its store has lost its votes, so it stays down until an operator starts it with ``--rejoin``. Every kind
-of wrong configuration or damaged store ends the process with its own exit code (cluster/runtime/exits.py).
+This command opens the real parts of a node: clock, disk, sockets and certificates. A node that lost its store has lost
+its votes. So it waits for an admin (cluster/node/waiting.py), or stays down until an operator starts it with
+``--rejoin``. Every kind of wrong configuration or damaged store ends the process with its own exit code
+(cluster/runtime/exits.py).
 
 Without a configuration file, the variables of v1.0.0 describe a single node (cluster/cli/single_node.py).
 """
@@ -12,35 +13,33 @@ from __future__ import annotations
 import asyncio
 import shutil
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import AsyncExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 import structlog
-from aiohttp import web
 
 from cluster import config
 from cluster.cli import plugins, single_node
 from cluster.cli.messages import print_message
 from cluster.config import Misconfigured, NodeConfig
 from cluster.http.app import build_public_app
-from cluster.http.connections import build_connection_handler_factory
-from cluster.http.listener import HttpListener
 from cluster.http.members import MemberReportCollector
 from cluster.http.peer_app import build_peer_app
+from cluster.http.ports import ClosingProtocol, NodePorts
 from cluster.http.request import ListenerLimits
-from cluster.integrity import store_files
+from cluster.http.waiting_app import build_waiting_app, build_waiting_peer_app
+from cluster.integrity import empty_disk, store_files
 from cluster.integrity.background import check_snapshot_in_background, verify_checkpoint_in_background
-from cluster.network.outbound import PeerHttpClient
-from cluster.network.peer_port import PeerPortListener
 from cluster.node import integrations_setup, reload
 from cluster.node.address_book import PeerAddressBook
 from cluster.node.identity import read_members
 from cluster.node.node import Node, create_snapshot_installer
 from cluster.node.parts import NodeDependencies
+from cluster.node.waiting import WaitingNode
 from cluster.raft.install import finish_snapshot_install
 from cluster.raft.journal import Journal
 from cluster.raft.transport import PeerTransport
@@ -52,12 +51,12 @@ from cluster.runtime.paths import exists, is_dir
 from cluster.runtime.process import catch_stop_signals, disable_core_dumps, raise_open_file_limit, tune_for_low_latency
 from cluster.runtime.randomness import Entropy, SystemEntropy
 from cluster.security import certificates, tls
-from cluster.security.caller_certificate import CallerCertificateReloader
 from cluster.security.node_key import NodeKey
 from cluster.security.renewal import NodeCertificateReloader, load_credentials_with_retry
 from cluster.security.tls import NodeTlsCredentials, PeerName
 from cluster.shhh.scanner import Scanner
 from cluster.storage import disk_usage, layout
+from cluster.storage.bootstrap import read_bootstrap
 from cluster.storage.history import History
 from cluster.storage.kv import ColumnFamily, RocksKeyValue, StoreMissing, measure_free_bytes
 from cluster.storage.purge import DiskErasurePurger
@@ -215,7 +214,8 @@ def replace_store_for_rejoin(settings: NodeConfig, genesis: Genesis, chart: Char
             )
             click.confirm("Replace it?", abort=True, err=True)
     aside = store_files.move_store_aside(settings)
-    store_files.create_store(settings, genesis, chart, SystemEntropy(), rejoining=True)
+    if settings.file.empty_disk == "stop":  # a waiting node first asks the members for their bootstrap
+        store_files.create_store(settings, genesis, chart, SystemEntropy(), rejoining=True)
     _log.warning("store replaced", was=found.reason, aside=[str(path) for path in aside])
 
 
@@ -234,20 +234,22 @@ async def run_node(
     """Build the node, serve until a stop signal, and shut down in reverse order. ``path`` is its configuration file."""
     credentials = await load_credentials_with_retry(settings.load_peer_credentials, clock)
     caller_certificate = await load_credentials_with_retry(partial(settings.load_caller_certificate, clock), clock)
-    accepting = tls.create_server_context(credentials)
     async with AsyncExitStack() as stack:
         place = DiskSnapshotInbox(settings.data_dir, verify_checkpoint_in_background)
         key = settings.load_node_key()
         traces = stack.enter_context(_open_trace_exporter(settings, key, clock))
         stack.callback(store_files.chown_store_to_directory_owner, settings)
+        addresses = PeerAddressBook(settings)
+        ports = NodePorts(settings, credentials, caller_certificate, addresses, clock)
+        waiting_ports = await stack.enter_async_context(AsyncExitStack())
+        if settings.file.empty_disk == "wait":
+            await _wait_while_disk_is_empty(genesis, chart, entropy, ports, waiting_ports)
         kv, witness = await _open_store_with_retries(settings, place, clock)
         stack.callback(kv.close)
         stack.callback(witness.close)
         syncer = ThreadSyncer()
         stack.callback(syncer.close)
-        addresses = PeerAddressBook(settings)
-        peers = PeerHttpClient(credentials, settings.cluster_id, addresses, addresses.seen, settings.peer[1])
-        stack.push_async_callback(peers.close)
+        peers = await stack.enter_async_context(ports.connect_to_peers(read_bootstrap(kv)))
         if kv.get(ColumnFamily.META, layout.DIVERGENCE_KEY) is not None:
             journal = Journal.open_read_only(kv, witness, cluster_id=settings.cluster_id, node=settings.node_id)
             aside = [str(path) for path in store_files.move_snapshots_aside(settings)]
@@ -308,12 +310,15 @@ async def run_node(
         metrics = Metrics(node.machine.build)
         metrics.register_process_metrics()
         syncer.on_synced = metrics.record_sync_duration
-        make_app = partial(build_public_app, node, metrics, member_reports=member_reports, traces=traces, peers=peers)
-        listener = await stack.enter_async_context(_open_public_port(settings, clock, make_app, caller_certificate))
+        app = build_public_app(node, metrics, member_reports=member_reports, traces=traces, peers=peers)
+        await waiting_ports.aclose()  # only now, since a forwarded port ends at its first refused connection
+        listener = await stack.enter_async_context(ports.serve_callers(app))
         await node.start()
         stack.push_async_callback(node.stop)
         stopped = catch_stop_signals()
-        await stack.enter_async_context(_open_peer_port(settings, accepting, node, transport, member_reports, listener))
+        await stack.enter_async_context(
+            ports.serve_members(build_peer_app(node, member_reports), listener, transport.create_incoming_protocol)
+        )
         _log.info("policy", version=settings.policy.version, hash=settings.policy.hash)
         _log.info("serving", http=config.format_address(settings.http), peer=config.format_address(settings.peer))
         await stopped
@@ -324,6 +329,27 @@ async def run_node(
 
 
 # --- the parts, in the order they are built ---------------------------------------------------------------------------
+
+
+async def _wait_while_disk_is_empty(
+    genesis: Genesis, chart: Chart, entropy: Entropy, ports: NodePorts, open_ports: AsyncExitStack
+) -> None:
+    """If the disk is empty, serve both ports until there is a store. They stay open until ``open_ports`` is closed."""
+    settings = ports.settings
+    try:
+        empty_disk.move_committed_store(settings)
+        if store_files.list_store_parts(settings):
+            return
+        disk = empty_disk.EmptyDataDirectory(settings, genesis, chart, entropy)
+        peers = await open_ports.enter_async_context(ports.connect_to_peers(None))
+        node = WaitingNode(settings, genesis, disk, peers, ports.clock)
+        listener = await open_ports.enter_async_context(ports.serve_callers(build_waiting_app(node, chart, peers)))
+        await open_ports.enter_async_context(ports.serve_members(build_waiting_peer_app(), listener, ClosingProtocol))
+        await node.run()
+        empty_disk.move_committed_store(settings)
+    except OSError as error:
+        reason = f"no store can be made in {settings.data_dir}: {error}. Is its disk mounted, writable, and not full?"
+        exits.exit_fatally(ExitCode.DISK, reason)
 
 
 @contextmanager
@@ -394,6 +420,10 @@ def _open_store(settings: NodeConfig, place: DiskSnapshotInbox) -> tuple[RocksKe
         return RocksKeyValue.open(settings.store_path), FileSyncMarker.open(settings.witness_path)
     except StoreMissing as error:
         lost = exists(settings.witness_path)
+        if settings.file.empty_disk == "wait":
+            left = ", ".join(map(str, store_files.list_store_parts(settings)))
+            reason = f"the store is missing, but the disk is not empty. If the store is lost for good, move away {left}"
+            exits.exit_fatally(ExitCode.DAMAGED, reason, witness=lost)
         exits.exit_fatally(ExitCode.DAMAGED if lost else ExitCode.MISCONFIGURED, str(error), witness=lost)
     except FileNotFoundError:
         exits.exit_fatally(
@@ -451,62 +481,3 @@ def _exit_if_configured_members_mismatch(settings: NodeConfig, node: Node) -> No
         reason = "the members in the configuration differ from those in the store; use `swoosh member change` to resize"
         facts = {"store": sorted(members.nodes), "configured": sorted(settings.members)}
         exits.exit_fatally(ExitCode.MISCONFIGURED, reason, **facts, next=RUNBOOK_LINK)
-
-
-@asynccontextmanager
-async def _open_public_port(
-    settings: NodeConfig,
-    clock: Clock,
-    make_app: Callable[[ListenerLimits], web.Application],
-    certificate: CallerCertificateReloader | None,
-) -> AsyncIterator[HttpListener]:
-    """Open the node's HTTP port for callers during the block.
-
-    The port opens before the node is ready, so that callers learn that the node is still starting.
-    """
-    limits = ListenerLimits()
-    listener = HttpListener(make_app(limits), clock, limits)
-    await _bind_or_exit(listener.start(*settings.http, certificate), settings.http)
-    try:
-        yield listener
-    finally:
-        await listener.stop()
-
-
-@asynccontextmanager
-async def _open_peer_port(
-    settings: NodeConfig,
-    context: tls.PeerPortTlsContext,
-    node: Node,
-    transport: PeerTransport,
-    member_reports: MemberReportCollector,
-    listener: HttpListener,
-) -> AsyncIterator[None]:
-    """Open the port for members, which carries the consensus stream and forwarded requests."""
-    runner = web.AppRunner(build_peer_app(node, member_reports), handle_signals=False)
-    await runner.setup()
-    port = PeerPortListener(
-        context=context,
-        cluster_id=settings.cluster_id,
-        members=node.addresses.names,
-        protocols={
-            tls.RAFT_ALPN_PROTOCOL: transport.create_incoming_protocol,
-            tls.RELAY_ALPN_PROTOCOL: listener.create_relayed_connection,
-            tls.HTTP_ALPN_PROTOCOL: build_connection_handler_factory(runner, access_log=None),
-        },
-    )
-    await _bind_or_exit(port.start(*settings.peer), settings.peer)
-    try:
-        yield
-    finally:
-        port.stop()
-        await runner.cleanup()
-
-
-async def _bind_or_exit(listening: Awaitable[None], address: config.Address) -> None:
-    try:
-        await listening
-    except OSError as error:
-        exits.exit_fatally(
-            ExitCode.UNAVAILABLE, f"cannot listen on {config.format_address(address)}: {error.strerror or error}"
-        )

@@ -23,6 +23,7 @@ from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, get_request_conte
 from cluster.http.responses import EarlyResponse
 from cluster.network.node_list import TARGET_NODE_HEADER
 from cluster.node.node import Node
+from cluster.node.waiting import BOOTSTRAP_PATH
 from cluster.runtime.clock import run_with_timeout
 from cluster.security.permissions import Permission, explain_order_denial
 from cluster.storage import backup
@@ -113,6 +114,13 @@ class SignedAdminOrder(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     signer: str
     signature: str
     to: str | None = None
+
+
+@routes.post(BOOTSTRAP_PATH)
+@requires(Permission.NONE, before_catch_up=True)
+async def post_bootstrap(request: web.Request) -> web.Response:
+    """Refuse the orders of a bootstrap, which only a node with an empty disk takes (waiting_app.py)."""
+    raise Malformed("this node has a store, and a bootstrap never replaces one", Code.WRONG_PHASE)
 
 
 @routes.post("/admin/snapshot")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from functools import partial
-from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 from aiohttp import web
@@ -35,7 +34,7 @@ from cluster.http import (
 from cluster.http.authorisation import get_route_requirement, requires
 from cluster.http.board_metrics import STORED_TASK_COUNTS, collect_board_gauges, count_stored_tasks
 from cluster.http.fast_path import HAS_PLUGIN_MIDDLEWARE
-from cluster.http.listener import get_time_limited_connection
+from cluster.http.listener import PLAIN_HTTP_CALLERS, cancel_header_timeout
 from cluster.http.open_streams import OPEN_STREAMS, OpenStreams
 from cluster.http.project_status import STATUS_READER
 from cluster.http.rate import RATE_LIMITS, RateLimits, RefusalDelayCalculator, TokenBuckets
@@ -46,7 +45,6 @@ from cluster.http.request import (
     NODE_APP_KEY,
     READ_THROTTLE,
     TRACES_APP_KEY,
-    Handler,
     ListenerLimits,
     get_request_context,
 )
@@ -93,14 +91,17 @@ def build_public_app(
     limits = limits or ListenerLimits()
     app = web.Application(
         middlewares=[
-            _cancel_header_timeout_middleware,
+            cancel_header_timeout,
             middleware.check_and_handle_request,
             shared_answers.serve_from_cache,
         ]
     )
     app[NODE_APP_KEY], app[LIMITS_APP_KEY], app[METRICS_APP_KEY], app[TRACES_APP_KEY] = node, limits, metrics, traces
     config, clock = node.config, node.clock
-    app[relay.RELAY_PEERS] = peers
+    app[relay.RELAY] = relay.Relay(
+        config.node_id, node.addresses, peers, clock, lambda: node.machine.registry.cluster.members.retired or ()
+    )
+    app[PLAIN_HTTP_CALLERS] = lambda: node.config.file.http.plain_http
     app[READ_THROTTLE] = ReadThrottle()
     app[members.MEMBER_REPORTS] = member_reports or members.MemberReportCollector(node)
     app[RATE_LIMITS] = RateLimits(
@@ -172,14 +173,3 @@ async def get_metrics(request: web.Request) -> web.Response:
 async def get_openapi(request: web.Request) -> web.Response:
     """Respond with the OpenAPI description of the routes."""
     return responses.build_encoded_json_response(parameters.OPENAPI_FILE.read_bytes())
-
-
-@web.middleware
-async def _cancel_header_timeout_middleware(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Stop the connection's timeout for receiving headers, since the request's headers are complete, and then call
-    ``handler``. If that timeout has already closed the connection, do not handle the request.
-    """
-    connection = get_time_limited_connection(request)
-    if request.transport is None or (connection is not None and not connection.on_headers_complete()):
-        return web.Response(status=HTTPStatus.REQUEST_TIMEOUT)
-    return await handler(request)

@@ -121,6 +121,7 @@ async def get_health(request: web.Request) -> web.Response:
             "archive": bool(node.config.file.archive.path),
             "time_gaps": node.time_observer.build_status(),
             "cluster_id": node.machine.cluster_id,
+            "bootstrap": node.bootstrap_hash,
             "version": VERSION,
             "chart_hash": node.chart.hash,
             "charts": [chart.hash for chart in node.machine.build.list_all_charts()],

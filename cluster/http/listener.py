@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
+from http import HTTPStatus
 from ipaddress import ip_address
 from typing import cast
 
@@ -22,7 +23,7 @@ from aiohttp.abc import AbstractAccessLogger
 from cluster.http import responses
 from cluster.http.connections import HttpConnectionHandler, build_connection_handler_factory
 from cluster.http.fast_path import FastPath
-from cluster.http.request import NODE_APP_KEY, ListenerLimits
+from cluster.http.request import NODE_APP_KEY, Handler, ListenerLimits
 from cluster.http.request_admission import RequestStartScheduler
 from cluster.http.request_heads import ParsedRequestHead, parse_request_head
 from cluster.network.closing import close_listening_port
@@ -32,6 +33,8 @@ from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.eager import run_eagerly
 from cluster.security.caller_certificate import CallerCertificateReloader
 
+PLAIN_HTTP_CALLERS: web.AppKey[Callable[[], str]] = web.AppKey("plain_http_callers")
+"""Returns the current value of `http.plain_http`."""
 HEADER_LINE_BYTES_MAX = 8_190
 HEADER_LINES_MAX = 64
 LINGER_SECONDS = 1.0
@@ -62,11 +65,11 @@ class HttpListener:
         self._runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=SHUTDOWN_GRACE_SECONDS)
         self._servers: list[asyncio.Server] = []
         self._tls_port: TlsAndPlaintextListener | None = None
-        self._node = app[NODE_APP_KEY]
         self._connections: set[TimeLimitedConnection] = set()
-        self._fast_path, self._admission = (
-            FastPath(app),
-            RequestStartScheduler(clock, app[NODE_APP_KEY].submitter.set_unread_request_count),
+        node = app.get(NODE_APP_KEY)  # there is none while the disk is empty
+        self._fast_path = FastPath(app) if node else None
+        self._admission = RequestStartScheduler(
+            clock, node.submitter.set_unread_request_count if node else lambda _count: None
         )
 
     async def start(self, host: str, port: int, certificate: CallerCertificateReloader | None = None) -> None:
@@ -122,7 +125,7 @@ class HttpListener:
 
     def _create_plaintext_protocol(self, address: str) -> asyncio.Protocol:
         """Create the protocol for a connection without TLS on a port that has TLS."""
-        allowed = self._node.config.file.http.plain_http
+        allowed = self._runner.app[PLAIN_HTTP_CALLERS]()
         if allowed == "anybody" or (allowed == "loopback" and ip_address(address).is_loopback):
             return self._create_time_limited_connection()
         return _TlsRequiredProtocol(self._clock)
@@ -409,3 +412,14 @@ def get_time_limited_connection(request: web.BaseRequest) -> TimeLimitedConnecti
     """Return the connection of a request, or None if the request came through another kind of listener."""
     protocol = request.transport.get_protocol() if request.transport is not None else None
     return protocol if isinstance(protocol, TimeLimitedConnection) else None
+
+
+@web.middleware
+async def cancel_header_timeout(request: web.Request, handler: Handler) -> web.StreamResponse:
+    """Stop the connection's timeout for receiving headers, since the request's headers are complete, and then call
+    ``handler``. If that timeout has already closed the connection, do not handle the request.
+    """
+    connection = get_time_limited_connection(request)
+    if request.transport is None or (connection is not None and not connection.on_headers_complete()):
+        return web.Response(status=HTTPStatus.REQUEST_TIMEOUT)
+    return await handler(request)

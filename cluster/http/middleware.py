@@ -55,7 +55,9 @@ async def check_and_handle_request(request: web.Request, handler: Handler) -> we
     try:
         decision = authorisation.decide_access(request)
         if not decision.is_host_refused and (target := relay.find_relay_target(request)) is not None:
-            return await relay.relay_request(request, target)
+            if request.method not in responses.READ_METHODS:
+                charge_address_rate_limit(request, 1)
+            return await relay.relay_request(request, target, get_request_context(request).wait)
         if decision.denial is not None and request.app[NODE_APP_KEY].health.has_caught_up:
             decision = await authorisation.confirm_denial(request, decision)
         context = get_request_context(request)

@@ -16,6 +16,7 @@ from msgspec.msgpack import Decoder, encode
 
 from cluster.http import members, records, responses
 from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, ListenerLimits, read_body
+from cluster.network.outbound import BOOTSTRAP_HEADER
 from cluster.network.peer_calls import PeerCall
 from cluster.network.peer_port import identify_peer
 from cluster.network.seen_addresses import PEER_PORT_HEADER
@@ -26,9 +27,11 @@ from cluster.node.greetings import GREETING_CALL, NodeStatusGreeting
 from cluster.node.node import Node
 from cluster.node.peer_checks import PEER_CHECK_CALL, PeerCheckRequest, PeerCheckResponse
 from cluster.node.plugin import PeerCallHandler
+from cluster.node.waiting import DESCRIBE_DISK_CALL, PeerWithStore
 from cluster.providers.hmmm_votes import TallyResult
 from cluster.raft import install
 from cluster.raft.install import SnapshotChunkRequest
+from cluster.storage.bootstrap import read_bootstrap
 from cluster.storage.snapshot_install import SnapshotOffer
 from swoosh.entry import Item, unpack_items
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError, Malformed
@@ -107,6 +110,12 @@ async def serve_applied_entries(request: web.Request, peer: str, applied: int) -
     return request.app[NODE_APP_KEY].catch_up.serve_entries(peer, applied)
 
 
+async def describe_own_disk(request: web.Request, peer: str, question: None) -> PeerWithStore:
+    """Tell a member with an empty disk how this cluster began, and whether it can be joined now."""
+    node = request.app[NODE_APP_KEY]
+    return PeerWithStore(read_bootstrap(node.store.kv), node.raft.has_recent_leader())
+
+
 PEER_CALL_HANDLERS: tuple[tuple[PeerCall[Any, Any], PeerCallHandler], ...] = (
     (forwarder.SUBMIT_CALL, handle_forwarded_proposals),
     (forwarder.TALLY_VOTES_CALL, handle_vote_tally_request),
@@ -114,6 +123,7 @@ PEER_CALL_HANDLERS: tuple[tuple[PeerCall[Any, Any], PeerCallHandler], ...] = (
     (install.SNAPSHOT_OFFER_CALL, serve_snapshot_offer),
     (install.SNAPSHOT_CHUNK_CALL, serve_snapshot_chunk),
     (LAST_LOG_INDEX_CALL, serve_last_log_index),
+    (DESCRIBE_DISK_CALL, describe_own_disk),
     (GREETING_CALL, handle_peer_greeting),
     (FETCH_ENTRIES_CALL, serve_applied_entries),
     (PEER_CHECK_CALL, handle_reachability_check),
@@ -141,6 +151,8 @@ async def _dispatch_peer_call(call: PeerCall[Any, Any], handler: PeerCallHandler
     peer = identify_peer(request)
     if peer is None or not _is_peer_call_allowed(request.app[NODE_APP_KEY], peer, call):
         return responses.build_refusal_response(Code.NOT_AUTHORISED, "only members are served here")
+    if call is not DESCRIBE_DISK_CALL and not _has_same_bootstrap(request):
+        return responses.build_health_probe_response(False, "its store comes from another bootstrap of the cluster")
     if (port := request.headers.get(PEER_PORT_HEADER, "")).isdecimal() and request.remote:
         request.app[NODE_APP_KEY].addresses.seen.record(peer, request.remote, int(port))
     try:
@@ -154,6 +166,10 @@ async def _dispatch_peer_call(call: PeerCall[Any, Any], handler: PeerCallHandler
         return responses.build_peer_response(encode(await handler(request, peer, question)))
     except Malformed as error:
         return responses.build_refusal_response(error.code, error.reason)
+
+
+def _has_same_bootstrap(request: web.Request) -> bool:
+    return request.headers.get(BOOTSTRAP_HEADER) == request.app[NODE_APP_KEY].bootstrap_hash
 
 
 def _is_peer_call_allowed(node: Node, peer: str, call: PeerCall[Any, Any]) -> bool:

@@ -9,28 +9,35 @@ Only the routes that operators need are passed on. Proposals have their own way 
 
 from __future__ import annotations
 
+from collections.abc import Callable, Container
+from typing import NamedTuple
+
 import aiohttp
 from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.hop_headers import remove_hop_by_hop_headers
-from cluster.http.rate import charge_address_rate_limit
-from cluster.http.request import (
-    IS_PROXIED_REQUEST_KEY,
-    LIMITS_APP_KEY,
-    NODE_APP_KEY,
-    get_request_context,
-    read_limited_body,
-)
+from cluster.http.request import IS_PROXIED_REQUEST_KEY, LIMITS_APP_KEY, read_limited_body
 from cluster.network.node_list import TARGET_NODE_HEADER
 from cluster.network.outbound import PeerHttpClient, UnreachableError
 from cluster.network.peer_port import identify_peer
-from cluster.runtime.clock import run_with_timeout
+from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
 
-RELAY_PEERS: web.AppKey[PeerHttpClient | None] = web.AppKey("relay_peers")
+
+class Relay(NamedTuple):
+    """Holds what the node ``me`` needs to pass requests on to the nodes in ``targets``."""
+
+    me: str
+    targets: Container[str]
+    peers: PeerHttpClient | None
+    clock: Clock
+    get_former_members: Callable[[], Container[str]] = tuple
+
+
+RELAY = web.AppKey("relay", Relay)
 RELAYED_PATHS = (
     *("/admin", "/health", "/members", "/metrics", "/outboxes"),
     *("/projects", "/rejections", "/snapshots", "/state", "/wal"),
@@ -52,35 +59,33 @@ def find_relay_target(request: web.Request) -> str | None:
     target, sender = request.headers.get(TARGET_NODE_HEADER), identify_peer(request)
     if target is None and sender is None:
         return None
-    node = request.app[NODE_APP_KEY]
+    relay = request.app[RELAY]
     if not any(f"{request.path}/".startswith(f"{path}/") for path in RELAYED_PATHS):
         raise Malformed(f"{TARGET_NODE_HEADER} works only for {', '.join(RELAYED_PATHS)}; send this request without it")
-    if sender is not None and sender in (node.machine.registry.cluster.members.retired or {}):
+    if sender is not None and sender in relay.get_former_members():
         raise Malformed(f"{sender} has left the cluster; take it out of the load balancer", Code.NOT_AUTHORISED)
-    if target == node.config.node_id:
+    if target == relay.me:
         return None
     if sender is not None:
         raise Malformed("a request is passed on only once, to the node that it names")
     return target
 
 
-async def relay_request(request: web.Request, target: str) -> web.StreamResponse:
-    """Send ``request`` to the node ``target``, and stream its response to the caller."""
-    node, peers = request.app[NODE_APP_KEY], request.app[RELAY_PEERS]
-    me, is_read = node.config.node_id, request.method in responses.READ_METHODS
+async def relay_request(request: web.Request, target: str, wait: float) -> web.StreamResponse:
+    """Send ``request`` to the node ``target``, and stream its response to a caller who waits ``wait`` seconds."""
+    me, targets, peers, clock, _ = request.app[RELAY]
+    is_read = request.method in responses.READ_METHODS
     if peers is None:
         return responses.build_refusal_response(Code.NOT_IMPLEMENTED, f"{me} has no way to other nodes")
-    if target not in node.addresses:
+    if target not in targets:
         reason = f"{me} knows no node {target[:80]!r}"
         return responses.build_refusal_response(Code.NOT_FOUND, reason, help="`swoosh status` lists the nodes.")
-    if not is_read:
-        charge_address_rate_limit(request, 1)
-    body = await read_limited_body(request, limits.BODY_BYTES_MAX, node.clock, request.app[LIMITS_APP_KEY].body)
+    body = await read_limited_body(request, limits.BODY_BYTES_MAX, clock, request.app[LIMITS_APP_KEY].body)
     headers = list(remove_hop_by_hop_headers(request.headers.items()))
-    seconds = BACKUP_START_SECONDS if request.path == "/admin/backup" else get_request_context(request).wait
+    seconds = BACKUP_START_SECONDS if request.path == "/admin/backup" else wait
     try:
         opening = peers.open_relayed(target, request.method, request.rel_url.raw_path_qs, headers, body)
-        answer = await run_with_timeout(node.clock, seconds + RESPONSE_MARGIN_SECONDS, opening)
+        answer = await run_with_timeout(clock, seconds + RESPONSE_MARGIN_SECONDS, opening)
     except (UnreachableError, TimeoutError) as error:
         refusal = responses.build_refusal_response(
             Code.NO_LEADER if is_read else Code.OUTCOME_UNKNOWN,
@@ -98,12 +103,12 @@ async def relay_request(request: web.Request, target: str) -> web.StreamResponse
 
 
 async def _stream_response(request: web.Request, answer: aiohttp.ClientResponse) -> web.StreamResponse:
-    node = request.app[NODE_APP_KEY]
+    clock = request.app[RELAY].clock
     request[IS_PROXIED_REQUEST_KEY] = True
     response = web.StreamResponse(status=answer.status, headers=list(remove_hop_by_hop_headers(answer.headers.items())))
     try:
         await response.prepare(request)
-        while chunk := await run_with_timeout(node.clock, BODY_SILENCE_SECONDS, answer.content.readany()):
+        while chunk := await run_with_timeout(clock, BODY_SILENCE_SECONDS, answer.content.readany()):
             await response.write(chunk)
     except (aiohttp.ClientError, OSError):
         if request.transport is not None:

@@ -20,11 +20,12 @@ from pathlib import Path
 from cluster.config import NodeConfig
 from cluster.integrity import stored, verify
 from cluster.integrity.keep_history import update_history
-from cluster.integrity.store_files import create_journal
+from cluster.integrity.store_files import INCARNATION_BYTES, StoreIdentity, create_journal
 from cluster.raft.journal import decode_journal_meta
 from cluster.runtime.paths import exists, is_file
 from cluster.runtime.randomness import Entropy
 from cluster.storage import backup, kv, layout
+from cluster.storage.bootstrap import Bootstrap, encode_first_documents
 from cluster.storage.history import HISTORY_DIRECTORY_NAME, History
 from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch, RocksKeyValue
 from cluster.storage.snapshot_install import find_current_store_path
@@ -227,31 +228,61 @@ def create_restored_stores(
     Raise ``FileExistsError`` if a node already has a store or a witness file, and ``OSError`` if something cannot be
     written.
     """
-    with closing(RocksKeyValue.open(earlier.store)) as database:
-        if earlier.history.list_parts():
-            # Each node's first check removes what is too much for it.
-            update_history(earlier.history.directory, None, database, None)
-        at = convert_to_new_cluster(database, genesis, chart, now_us)
+    at = _convert_copy(earlier, genesis, chart, now_us, None)
     for settings in nodes:
         shutil.copytree(earlier.store, settings.store_path)
         for file in settings.store_path.iterdir():
             kv.sync_file(file)
         kv.sync_directory(settings.store_path)
         earlier.history.copy_to(settings.history_path)
-        with closing(RocksKeyValue.open(settings.store_path)) as database:
-            create_journal(settings, database, entropy, index=at.index, term=at.term)
-            _take_snapshot(settings, database, genesis, chart)
-        kv.sync_directory(settings.data_dir)
+        identity = StoreIdentity(entropy.generate_token_bytes(INCARNATION_BYTES))
+        _add_journal_and_snapshot(settings, genesis, chart, identity, at)
     shutil.rmtree(earlier.store)
     shutil.rmtree(earlier.history.directory, ignore_errors=True)
 
 
-def convert_to_new_cluster(database: KeyValue, genesis: Genesis, chart: Chart, now_us: int) -> Position:
+def create_restored_store(
+    settings: NodeConfig,
+    earlier: CopiedClusterState,
+    genesis: Genesis,
+    chart: Chart,
+    identity: StoreIdentity,
+    now_us: int,
+) -> None:
+    """Turn the copy of a backup into one node's store, on the same file system. The caller syncs its files."""
+    at = _convert_copy(earlier, genesis, chart, now_us, identity.bootstrap)
+    earlier.store.rename(settings.store_path)
+    earlier.history.directory.rename(settings.history_path)
+    _add_journal_and_snapshot(settings, genesis, chart, identity, at)
+
+
+def _convert_copy(
+    earlier: CopiedClusterState, genesis: Genesis, chart: Chart, now_us: int, bootstrap: Bootstrap | None
+) -> Position:
+    with closing(RocksKeyValue.open(earlier.store)) as database:
+        if earlier.history.list_parts():
+            # Each node's first check removes what is too much for it.
+            update_history(earlier.history.directory, None, database, None)
+        return convert_to_new_cluster(database, genesis, chart, now_us, bootstrap)
+
+
+def _add_journal_and_snapshot(
+    settings: NodeConfig, genesis: Genesis, chart: Chart, identity: StoreIdentity, at: Position
+) -> None:
+    with closing(RocksKeyValue.open(settings.store_path)) as database:
+        create_journal(settings, database, identity, index=at.index, term=at.term)
+        _take_snapshot(settings, database, genesis, chart)
+    kv.sync_directory(settings.data_dir)
+
+
+def convert_to_new_cluster(
+    database: KeyValue, genesis: Genesis, chart: Chart, now_us: int, bootstrap: Bootstrap | None = None
+) -> Position:
     """Turn a copy of the earlier state into the first state of the new cluster, and return its position."""
     subject = stored.open_store_for_check(database, chart)
     applied = restore.build_restore_entry(subject.create_machine(), subject.store.last_hlc, genesis, now_us)
     _remove_node_local_data(database)
-    at, documents = applied.position, {"genesis": genesis_document.encode(genesis)}
+    at, documents = applied.position, encode_first_documents(genesis, bootstrap)
     before = Position(at.index - 1, at.term, at.stamp_us - 1)
     Store.create(database, (), before, documents).commit_applied_entry(applied)
     database.flush()

@@ -1,9 +1,8 @@
 """Creates a node's store on disk, diagnoses its condition, and moves it aside.
 
-A node whose store is created by accident has forgotten its Raft votes. So a store is created only on request, in three
-cases: for a new cluster, for a node of a new cluster on its own machine (both `swoosh init`), and in place of a lost
-store (`swoosh serve --rejoin`). In the last case the store is durably marked as rejoining before it is used, and does
-not count for a majority until the members have accepted it.
+A node whose store is created by accident has forgotten its Raft votes. So a store that votes is created only for
+a new cluster, by `swoosh init` or `swoosh bootstrap`. Any other is durably marked as rejoining before it is used, and
+does not count for a majority until the members have accepted it.
 
 Nothing here is ever deleted or repaired. A store that is replaced is moved aside, so that it can be examined. Only the
 cleanup after the erasure of a project deletes such a store (cluster/storage/purge.py).
@@ -18,6 +17,7 @@ from __future__ import annotations
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from cluster.config import NodeConfig
 from cluster.integrity import verify
@@ -27,10 +27,16 @@ from cluster.runtime.exits import ExitCode
 from cluster.runtime.paths import exists, glob
 from cluster.runtime.randomness import Entropy
 from cluster.security import owners
+from cluster.storage.bootstrap import Bootstrap, encode_first_documents
 from cluster.storage.history import History
 from cluster.storage.kv import KeyValue, RocksKeyValue, StoreMissing, sync_directory
 from cluster.storage.purge import mark_directory_cleaned, read_cleaned_marker
-from cluster.storage.snapshot_install import CURRENT_STORE_FILE_NAME, INCOMING_DIRECTORY_NAME, READY_MARKER_FILE_NAME
+from cluster.storage.snapshot_install import (
+    CURRENT_STORE_FILE_NAME,
+    INCOMING_DIRECTORY_NAME,
+    READY_MARKER_FILE_NAME,
+    is_store_name,
+)
 from cluster.storage.snapshots import is_snapshot_directory
 from cluster.storage.store import INITIAL_POSITION, Store
 from cluster.storage.sync_marker import FileSyncMarker
@@ -64,27 +70,39 @@ class StoreCondition:
         return self.exit_code in REPLACEABLE_STORE_EXIT_CODES
 
 
+class StoreIdentity(NamedTuple):
+    """Holds what tells a new store from all others, and whether the members must first accept it."""
+
+    incarnation: bytes
+    is_rejoining: bool = False
+    bootstrap: Bootstrap | None = None
+
+
 def create_store(
     settings: NodeConfig, genesis: Genesis, chart: Chart, entropy: Entropy, *, rejoining: bool = False
 ) -> None:
+    """Create a store with a random id, for a cluster without a bootstrap. See `write_new_store`."""
+    write_new_store(settings, genesis, chart, StoreIdentity(entropy.generate_token_bytes(INCARNATION_BYTES), rejoining))
+
+
+def write_new_store(settings: NodeConfig, genesis: Genesis, chart: Chart, identity: StoreIdentity) -> None:
     """Create a node's store with an empty log, the genesis state and the witness file, and sync them.
 
     Raises:
         FileExistsError: there is already a store or a witness.
     """
-    kv = RocksKeyValue.create(settings.store_path)
-    rows, documents = genesis_document.build_initial_rows(genesis, chart), {"genesis": genesis_document.encode(genesis)}
-    store = Store.create(kv, rows, INITIAL_POSITION, documents)
-    create_journal(settings, kv, entropy, term=restore.compute_first_term(genesis), rejoining=rejoining)
-    if not genesis.origin:  # the genesis of a restored cluster does not hold its state
-        History(settings.history_path).start_part(store)
-    kv.close()
+    rows = genesis_document.build_initial_rows(genesis, chart)
+    with closing(RocksKeyValue.create(settings.store_path)) as kv:
+        store = Store.create(kv, rows, INITIAL_POSITION, encode_first_documents(genesis, identity.bootstrap))
+        create_journal(settings, kv, identity, term=restore.compute_first_term(genesis))
+        if not genesis.origin:  # the genesis of a restored cluster does not hold its state
+            History(settings.history_path).start_part(store)
     chown_store_to_directory_owner(settings)
     sync_directory(settings.data_dir)
 
 
 def create_journal(
-    settings: NodeConfig, kv: KeyValue, entropy: Entropy, *, index: int = 0, term: int = 0, rejoining: bool = False
+    settings: NodeConfig, kv: KeyValue, identity: StoreIdentity, *, index: int = 0, term: int = 0
 ) -> None:
     """Create a store's Raft journal, which consists of its log, its witness file, and its term and vote.
 
@@ -96,11 +114,21 @@ def create_journal(
             witness,
             cluster_id=settings.cluster_id,
             node=settings.node_id,
-            incarnation=entropy.generate_token_bytes(INCARNATION_BYTES),
-            rejoining=rejoining,
+            incarnation=identity.incarnation,
+            rejoining=identity.is_rejoining,
             index=index,
             term=term,
         )
+
+
+def list_store_parts(settings: NodeConfig) -> list[Path]:
+    """List what a store has left on the node's disk, unless it was moved aside. Without any, the disk is empty."""
+    stores = sorted(path for path in glob(settings.data_dir, "store*") if is_store_name(path.name))
+    installing = [
+        settings.data_dir / name for name in (CURRENT_STORE_FILE_NAME, INCOMING_DIRECTORY_NAME, READY_MARKER_FILE_NAME)
+    ]
+    others = (settings.witness_path, *_list_snapshot_directories(settings), *installing, settings.history_path)
+    return [*stores, *filter(exists, others)]
 
 
 def chown_store_to_directory_owner(settings: NodeConfig) -> None:
@@ -173,14 +201,10 @@ def move_store_aside(settings: NodeConfig) -> list[Path]:
     `<name>.damaged-<n>`. Return the new paths.
 
     The store is moved first. If the renaming is interrupted, a witness file without a store then still shows that the
-    store is lost.
+    store is lost. The history is moved only if the node will wait, since it may then join another bootstrap's cluster.
     """
-    installing = [
-        settings.data_dir / name for name in (CURRENT_STORE_FILE_NAME, INCOMING_DIRECTORY_NAME, READY_MARKER_FILE_NAME)
-    ]
-    return _rename_with_damaged_suffix(
-        settings, [settings.store_path, settings.witness_path, *_list_snapshot_directories(settings), *installing]
-    )
+    kept = () if settings.file.empty_disk == "wait" else (settings.history_path,)
+    return _rename_with_damaged_suffix(settings, [path for path in list_store_parts(settings) if path not in kept])
 
 
 def move_snapshots_aside(settings: NodeConfig) -> list[Path]:

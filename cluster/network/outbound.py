@@ -58,6 +58,8 @@ from swoosh.client.transport import (
     translate_aiohttp_errors,
 )
 
+BOOTSTRAP_HEADER = "X-Swoosh-Bootstrap"
+"""A member names its bootstrap's hash in each call to another (cluster/storage/bootstrap.py)."""
 CONNECTIONS_PER_PEER = 128
 """Limits the open connections to one peer.
 
@@ -109,6 +111,7 @@ class PeerHttpClient:
         addresses: Mapping[str, tuple[str, int]],
         seen: SeenAddresses | None = None,
         own_port: int | None = None,
+        bootstrap_hash: str | None = None,
     ) -> None:
         """Create the client in a running event loop. `addresses` maps member ids to peer ports, and may change.
 
@@ -116,9 +119,9 @@ class PeerHttpClient:
         """
         self._cluster_id = cluster_id
         self._addresses, self._seen, self._routes = addresses, seen or SeenAddresses(), PeerRouteResolver()
-        self._headers = {"Content-Type": "application/msgpack"} | (
-            {PEER_PORT_HEADER: str(own_port)} if own_port else {}
-        )
+        self._headers = {"Content-Type": "application/msgpack"}
+        self._headers |= {PEER_PORT_HEADER: str(own_port)} if own_port else {}
+        self._headers |= {BOOTSTRAP_HEADER: bootstrap_hash} if bootstrap_hash else {}
         self._sockets: WeakSet[socket.socket] = WeakSet()
         self._session = self._open_session(create_client_context(credentials, HTTP_ALPN_PROTOCOL), CONNECTIONS_PER_PEER)
         # An older release chooses the second protocol, and answers 404, where it would otherwise log a refusal.

@@ -77,6 +77,8 @@ class PeerCall(Generic[RequestT, ResponseT]):
         self, peers: PeerConnections, peer: str, path: str, body: AsyncIterable[bytes] | None
     ) -> ResponseT:
         status, reply = await peers.send(peer, path, body)
+        if status == HTTPStatus.SERVICE_UNAVAILABLE:
+            raise UnreachableError(f"{peer}: {reply[:200].decode(errors='replace').strip()}")
         if status != HTTPStatus.OK:
             raise IncompatiblePeerError(f"{peer} answered {self.path} with status {status}: {reply[:200]!r}")
         try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from cluster.proposals import chart_support
 from cluster.raft.driver import ClusterIdentity
+from cluster.storage.bootstrap import read_bootstrap
 from cluster.storage.store import Store
 from swoosh import genesis as genesis_document
 from swoosh.chart import Chart
@@ -39,10 +40,10 @@ def build_cluster_identity(genesis: Genesis, chart: Chart, store: Store) -> Clus
     Raise ``CorruptDataError`` if the store does not hold ``@cluster``.
     """
     cluster = _read_cluster_regions(store)
-    members = cluster.members
+    members, bootstrap = cluster.members, read_bootstrap(store.kv)
     return ClusterIdentity(
         cluster_id=genesis_document.cluster_id(genesis),
-        genesis_hash=genesis_document.compute_genesis_hash(genesis),
+        genesis_hash=genesis_document.compute_genesis_hash(genesis) if bootstrap is None else bootstrap.hash,
         config_epoch=members.config_epoch,
         member_set_hash=digest("members", sorted(members.nodes)),
         chart_hash=(chart.find_by_hash(cluster.chart.chart_hash) or chart).hash,

@@ -67,6 +67,7 @@ from cluster.runtime.clock import Clock, TimerHandle
 from cluster.runtime.file_watch import FileWatch
 from cluster.security.node_key import NodeKey
 from cluster.shhh.scanner import Scanner
+from cluster.storage.bootstrap import read_bootstrap
 from cluster.storage.project_loader import ProjectLoader
 from cluster.storage.snapshot_install import SnapshotInbox
 from cluster.storage.snapshot_server import SnapshotServer
@@ -132,6 +133,7 @@ class Node:
 
         store = self.store = Store(parts.kv)
         exit_if_diverged(store)
+        self.bootstrap_hash = bootstrap.hash if (bootstrap := read_bootstrap(parts.kv)) else None
         self.insecure, self.first_index = genesis.insecure, restore.compute_first_index(genesis)
         machine = self.machine = Machine(
             chart,

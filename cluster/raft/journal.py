@@ -62,7 +62,7 @@ Old members that have not heard of the change may hold a few more elections. The
 new ones, so that logs and pages show only one leader for each term. Safety does not depend on the gap.
 """
 
-REJOIN_ADVICE = "swoosh serve --rejoin; docs/troubleshooting.md#a-store-is-damaged-or-too-old"
+REJOIN_ADVICE = "an empty disk, or swoosh serve --rejoin; docs/troubleshooting.md#a-store-is-damaged-or-too-old"
 
 META_KEY = b"raft"
 _ENTRY_KEY_STRUCT = struct.Struct(">Q")
@@ -220,6 +220,7 @@ class Journal(pysyncobj.journal.Journal):
                 "this store belongs to another node or cluster",
                 store=f"{meta.node}.{meta.cluster_id}",
                 configured=f"{node}.{cluster_id}",
+                next="mount this node's own disk, or after `swoosh restore`, an empty one",
             )
         _exit_if_witness_disagrees(witness.read(), meta)
         if meta.rolled_back:

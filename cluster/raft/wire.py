@@ -249,6 +249,8 @@ class PeerHello(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     promises. These three show a peer whether the store was replaced or rolled back. `rejoining` means that the store
     replaces a lost store and is not accepted yet. `seen` is what the node knows about every member's store.
     `chart_hash` and `reducer_version` say which statecharts the node supports (proposals/chart_support.py).
+
+    If the cluster has a bootstrap, `genesis_hash` holds its hash instead, since released nodes refuse a new field.
     """
 
     cluster_id: _Name

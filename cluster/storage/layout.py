@@ -4,6 +4,7 @@
 |------------|------------------------------------------|--------------------------------------------------------------|
 | META       | `applied`                                | index, term, stamp (µs), ms and counter of the newest HLC    |
 | META       | `genesis`                                | the genesis document, canonical                              |
+| META       | `bootstrap`                              | the stores with which the cluster began (bootstrap.py)       |
 | META       | `checkpoint`                             | the last state a majority agreed on                          |
 | META       | `halt`                                   | since when no majority agrees; gone once one does            |
 | META       | `erased`                                 | the log index of the newest erasure of a project             |
@@ -44,6 +45,7 @@ from swoosh.hashing import HASH_PREFIX
 
 APPLIED_POSITION_KEY = b"applied"
 GENESIS_KEY = b"genesis"
+BOOTSTRAP_KEY = b"bootstrap"
 CHECKPOINT_KEY = b"checkpoint"
 HALT_KEY = b"halt"
 LAST_ERASURE_KEY = b"erased"

@@ -110,6 +110,11 @@ class InstallReadyMarker(msgspec.Struct, frozen=True):
     store: str
 
 
+def is_store_name(name: str) -> bool:
+    """Return whether a store may have this name in the data directory."""
+    return _STORE_NAME_REGEX.fullmatch(name) is not None
+
+
 def find_current_store_path(data: Path) -> Path:
     """Return the directory of the store that the node uses, within the data directory ``data``.
 
@@ -121,7 +126,7 @@ def find_current_store_path(data: Path) -> Path:
         return data / FIRST_STORE_NAME
     except (OSError, UnicodeDecodeError) as error:
         exits.exit_fatally(ExitCode.DAMAGED, "the name of the store in use cannot be read", error=str(error))
-    if not _STORE_NAME_REGEX.fullmatch(name):
+    if not is_store_name(name):
         exits.exit_fatally(ExitCode.DAMAGED, f"{CURRENT_STORE_FILE_NAME} does not name a store", name=name[:80])
     return data / name
 
@@ -254,7 +259,7 @@ class DiskSnapshotInbox:
         kv.replace_file_durably(self._data / CURRENT_STORE_FILE_NAME, ready.store.encode())
         exits.failpoint("install.switched")
         for path in self._data.iterdir():
-            if _STORE_NAME_REGEX.fullmatch(path.name) and path.name != ready.store:
+            if is_store_name(path.name) and path.name != ready.store:
                 _remove_old_store(path)
         exits.failpoint("install.removed")
         self.remove_ready_snapshot()

@@ -141,6 +141,7 @@ class Desk:
         self.votes = VoteCollector(self.machine)
         self.outbound_rules = OutboundRules(self.clock, ())
         self.providers: tuple[Any, ...] = (self.votes,)
+        self.bootstrap_hash = None
         self.admission = AdmissionChecker(self.machine, insecure=self.insecure)
         self.signer = NodeSigner(self.machine, self.clock, NodeKey(KEYS["node"].private, KEYS["node"].principal))
         self.projects = self.signer.projects

@@ -1,0 +1,1 @@
+"""Simulates clusters that begin with empty disks, whose volumes go missing and come back."""

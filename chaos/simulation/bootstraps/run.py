@@ -1,0 +1,249 @@
+"""Runs a plan of bootstraps with the command's own procedure.
+
+At the end, each history that still has most of its volumes gets them back in turn. It must then become whole again,
+with exactly its own projects.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections import Counter
+from collections.abc import Coroutine, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from msgspec.structs import replace
+
+from chaos.simulation import run as runs
+from chaos.simulation.bootstraps.checks import MIXED, BootstrapChecks
+from chaos.simulation.bootstraps.plan import OWN_COPY
+from chaos.simulation.bootstraps.volumes import History, VolumeHost
+from chaos.simulation.checks import Violation
+from chaos.simulation.cluster_state import are_equal, are_ready, leader_of
+from chaos.simulation.context import Context
+from chaos.simulation.http import request_bytes
+from chaos.simulation.http_callers import ClientHttp
+from chaos.simulation.plan import Http, Plan, Step
+from chaos.simulation.run import RECOVERY_SECONDS, Result, Simulation
+from cluster.cli.bootstrapping import Bootstrapper, BootstrapRefused, BootstrapUnfinished
+from cluster.node.waiting import BOOTSTRAP_PATH
+from cluster.runtime.randomness import SeededEntropy
+from cluster.storage.bootstrap import Bootstrap
+from swoosh.client import Client, ClientError, Policy
+from swoosh.client.transport import HttpReply
+from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
+
+INTERRUPTED, RESUMED, REFUSED = "interrupted bootstrap", "bootstrap that was finished later", "refused bootstrap"
+REPLAYED, REJOINED = "replayed order", "store that rejoined"
+SIDE_BY_SIDE, RECOVERED = "run with two histories side by side", "recovered history"
+EXPECTED = (INTERRUPTED, RESUMED, REFUSED, REPLAYED, REJOINED, SIDE_BY_SIDE, RECOVERED)
+PATIENCE_SECONDS = 3.0
+
+
+class _Interrupted(Exception):
+    """The admin's command has ended in the middle."""
+
+
+class _OverheardHttp(ClientHttp):
+    """Keeps each order for a replay, and interrupts the command after ``orders_left`` of them."""
+
+    def __init__(self, context: Context, name: str, overheard: list[bytes], orders_left: float) -> None:
+        super().__init__(context, name)
+        self._overheard, self._orders_left = overheard, orders_left
+
+    async def request(
+        self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
+    ) -> HttpReply:
+        if body is not None:
+            if self._orders_left <= 0:
+                await self._clock.sleep(0.05)  # the orders before this one arrive
+                raise _Interrupted
+            self._orders_left -= 1
+            self._overheard.append(body)
+        return await super().request(method, url, headers=headers, body=body, timeout=min(timeout, 1.0))
+
+
+def run(plan: Plan) -> Result:
+    """Go through a plan."""
+    return runs.run(plan, BootstrapSimulation)
+
+
+class BootstrapSimulation(Simulation):
+    """One run, in which all disks are empty at first."""
+
+    _checks: BootstrapChecks
+
+    def __init__(self, plan: Plan) -> None:
+        super().__init__(plan, checks=BootstrapChecks, host=VolumeHost)
+        self._machines = self._checks.hosts
+        self._directories: dict[str, Bootstrap] = {}
+        """Holds what each copy of the cluster's directory has recorded."""
+        self._bootstraps: list[Bootstrap] = []
+        self._orders: list[bytes] = []
+        self._tasks: list[asyncio.Task[None]] = []
+        self._told: Counter[str] = Counter()
+
+    def go(self) -> Violation | None:
+        try:
+            self._loop.run_until_complete(self._systems.open())
+            for host in self._machines.values():
+                host.start()
+            self._log.begin()
+            self._follow(self._context.plan)
+            self._context.losses = Http()
+            self._loop.run_until_complete(self._mend())
+            self._finish_commands()
+            for bootstrap in self._bootstraps:
+                self._recover_history(bootstrap)
+        except Violation as violation:
+            return violation
+        return self._checks.violation
+
+    def _perform(self, step: Step) -> None:
+        running = [host for host in self._machines.values() if host.running]
+        if len({host.volume.history for host in running}) > 1:
+            self._told[SIDE_BY_SIDE] = 1
+        match step.do:
+            case "bootstrap":
+                self._start(self._bootstrap(step.to, step.with_.get("orders", math.inf)))
+            case "replay":
+                self._replay_orders()
+            case "write":
+                self._start(self._propose(step.to, "proposer", "PROJECT_CREATED", f"p{len(self._tasks)}", brief="b"))
+            case "replace":
+                self._accept_store(self._machines[step.to])
+            case "unmount" | "remount":
+                host = self._machines[step.to]
+                first = next(each for each in host.volumes if not each.is_destroyed)
+                host.restart_with(host.add_volume() if step.do == "unmount" else first)
+                self._faults.counts[step.do] += 1
+            case _ if step.to != "leader":
+                self._faults.perform(step)
+            case _ if leader := leader_of(running):
+                self._faults.perform(replace(step, to=leader.name))
+
+    def _on_delivery(self, source: str, target: str, message: dict[str, Any]) -> None:
+        super()._on_delivery(source, target, message)
+        self._checks.on_contact(source, target, message["type"])
+
+    # --- what people do -----------------------------------------------------------------------------------------------
+
+    def _start(self, command: Coroutine[Any, Any, None]) -> None:
+        self._tasks.append(self._loop.create_task(command))
+
+    def _finish_commands(self) -> None:
+        self._until(lambda: all(task.done() for task in self._tasks), RECOVERY_SECONDS, "a command never ended")
+        for task in self._tasks:
+            task.result()
+
+    async def _bootstrap(self, copy: str, orders: float) -> None:
+        context, recorded = self._context, self._directories.get(copy)
+        command = Bootstrapper(
+            genesis=context.genesis,
+            key=context.client_keys["admin"],
+            recorded=recorded,
+            record=partial(self._record, copy),
+            backup=None,
+            endpoints=[f"http://{name}" for name in context.names],
+            transport=_OverheardHttp(context, f"admin-{len(self._tasks)}", self._orders, orders),
+            clock=context.clock,
+            patience=PATIENCE_SECONDS,
+            report=lambda _text: None,
+        )
+        try:
+            begun = await command.run()
+        except (_Interrupted, BootstrapUnfinished):
+            self._told[INTERRUPTED] += 1
+        except BootstrapRefused:
+            self._told[REFUSED] += 1
+        else:
+            self._told[RESUMED] += bool(begun and recorded)
+
+    def _record(self, copy: str, bootstrap: Bootstrap) -> None:
+        self._directories[copy] = bootstrap
+        self._checks.voters[History(bootstrap.stores.values())].update(bootstrap.stores.values())
+        if bootstrap not in self._bootstraps:
+            self._bootstraps.append(bootstrap)
+
+    def _replay_orders(self) -> None:
+        def send(body: bytes) -> None:
+            for server in list(self._context.servers.values()):
+                _ = server.ask(request_bytes("POST", BOOTSTRAP_PATH, {"Content-Type": "application/json"}, body))
+
+        for number, body in enumerate(dict.fromkeys(self._orders)):
+            self._loop.call_later(0.4 * number, send, body)
+            self._told[REPLAYED] += 1
+
+    def _accept_store(self, host: VolumeHost) -> None:
+        """Do as `swoosh member replace` asks: make sure that the old store never runs again, and accept the new."""
+        volume = host.volume
+        leader = leader_of(
+            each for each in self._machines.values() if each.running and each.volume.history == volume.history
+        )
+        if leader is None or host.running is None or not host.running.raft.is_rejoining:
+            return
+        voters = self._checks.voters[volume.history]
+        for old in host.volumes:
+            old.is_destroyed |= old is not volume and old.store_id in voters
+        self._told[REJOINED] += volume.store_id not in voters
+        voters.add(volume.store_id)
+        self._start(
+            self._propose(leader.name, "admin", "MEMBER_REJOINED", CLUSTER, node=host.name, incarnation=volume.store_id)
+        )
+
+    async def _propose(self, at: str, role: str, transition: str, project: str, **inputs: str) -> None:
+        context, name = self._context, f"{role}-{self._loop.time()}-{sorted(inputs.values())}"
+        client = Client(
+            [f"http://{at}"],
+            key=context.client_keys[role],
+            cluster_id=context.cluster_id,
+            policy=Policy(budget=2.0, attempt=1.0),
+            transport=ClientHttp(context, name),
+            clock=context.clock,
+            entropy=SeededEntropy(f"{context.plan.seed}/{name}"),
+        )
+        with suppress(ClientError):
+            await client.propose(transition, inputs=inputs, project=project)
+
+    # --- at the end ---------------------------------------------------------------------------------------------------
+
+    def _recover_history(self, bootstrap: Bootstrap) -> None:
+        history, hosts = History(bootstrap.stores.values()), list(self._machines.values())
+        kept = {
+            host.name: each
+            for host in hosts
+            for each in host.volumes
+            if each.store_id in history and each.history in (history, None) and not each.is_destroyed
+        }
+        has_begun = any(each.history for each in kept.values())
+        if 2 * len(kept) <= len(hosts) or not (has_begun or len(kept) == len(hosts)):
+            return
+        for host in hosts:
+            host.kill()
+        for host in hosts:
+            host.restart_with(kept.get(host.name) or host.add_volume())
+        self._directories[OWN_COPY] = bootstrap
+        self._start(self._bootstrap(OWN_COPY, math.inf))
+        self._until(self._is_whole_or_accept_stores, RECOVERY_SECONDS, "the cluster is not whole")
+        for process in filter(None, (host.running for host in hosts)):
+            differing = self._checks.projects[history].symmetric_difference(process.node.machine.project_ids())
+            if differing := differing - {CLUSTER, DEFAULT_PROJECT}:
+                raise Violation(MIXED, f"{process.name} lacks, or has from elsewhere: {sorted(differing)}")
+        self._told[RECOVERED] += 1
+
+    def _is_whole_or_accept_stores(self) -> bool:
+        hosts = list(self._machines.values())
+        for host in hosts:
+            self._accept_store(host)
+            self._finish_commands()
+        return all(host.running for host in hosts) and are_ready(hosts) and are_equal(hosts)
+
+    def result(self, violation: Violation | None, took: float) -> Result:
+        return replace(super().result(violation, took), told=dict(sorted(self._told.items())))
+
+    def close(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        super().close()
