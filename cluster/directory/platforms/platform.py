@@ -105,6 +105,10 @@ class ClusterDescription:
     """Is the shared `swoosh.toml`, as the first node reads it."""
     tls_names: tuple[str, ...]
     """Lists the DNS names and IP addresses in the certificate for callers."""
+    tls_pin: str | None
+    """Is the pin of that certificate's key, for an address such as ``https://PIN@swoosh:8080``."""
+    is_restored: bool
+    """Says that `swoosh restore` has given this directory its cluster id, so the earlier volumes must not be used."""
 
     @property
     def has_tls(self) -> bool:
@@ -122,7 +126,7 @@ class Platform(ABC):
     def locate_node(self, name: str, machine: str | None) -> NodeLocation:
         """Choose the addresses of a new node. ``machine`` is the text from `--at`, or from `NAME=MACHINE`."""
 
-    def check_members(self, names: Sequence[str]) -> None:  # noqa: B027
+    def check_members(self, nodes: Sequence[NodeLocation]) -> None:  # noqa: B027
         """Raise ``Misconfigured`` if the platform cannot run exactly these nodes."""
 
     def list_trusted_proxies(self, deployment: NewDeployment) -> tuple[str, ...]:
