@@ -15,9 +15,9 @@ from cluster.cli.formatting import format_size
 from cluster.cli.messages import print_message
 from cluster.cli.output import output_option, print_result
 
-MEASURED_TRANSITIONS_PER_SECOND = 947
+MEASURED_TRANSITIONS_PER_SECOND = 349
 """Is the number of transitions per second that three nodes with 128 callers handled in `make bench`."""
-MEASURED_PROJECT_TRANSITIONS_PER_SECOND = 926
+MEASURED_PROJECT_TRANSITIONS_PER_SECOND = 414
 """Is the number of transitions per second that one project with 32 callers handled in `make bench`."""
 TARGET_UTILIZATION = 0.5
 """Is the fraction of a cluster's measured throughput that the capacity estimate plans to use.

@@ -15,10 +15,12 @@ SOURCES = {
     "tasks merged an hour": r"^\| 20 \| ([\d,]+) \|",
     "the same, if each task is tested on its own": r"^\| 20 \| [\d,]+ \| ([\d,]+) \|",
     "peak rate of three nodes": r"^\| peak \| (.+?) \|",
+    "steps a second of 20 agents, divided by Restate's": r"^\| 20 agents on one .*\n\| \| Restate .* ([\d.]+) \(",
+    "the same, divided by etcd's": r"^\| 20 agents on one .*\n.*\n\| \| etcd .* ([\d.]+) \(",
     "pause when the leader is killed": r"^\| from a kill of the leader to the next acknowledged step \| ([\d.]+ s)",
     "pause when the leader's machine goes silent": r"^\| the leader's machine is silent \| ([\d.]+ s)",
 }
-"""For each row of the README's table, a pattern that finds its figure, or all of its range, in the linked section."""
+"""For each row of the README's table, a pattern that finds its figure in the linked section."""
 ROWS = re.findall(r"^\| \[(.+?)\]\(docs/figures\.md#(.+?)\).* \| (.+) \|$", FIGURES, re.MULTILINE)
 
 
@@ -31,8 +33,7 @@ def test_every_figure_links_to_the_benchmarks() -> None:
 def test_a_figure_equals_that_of_the_benchmarks(name: str, heading: str, figure: str) -> None:
     sections = (DOCS / "figures.md").read_text(encoding="utf-8").split("\n## ")
     [section] = [each for each in sections if anchor(each.partition("\n")[0]) == heading]
-    found = re.findall(SOURCES[name], section, re.MULTILINE)
-    assert figure == (found[0] if len(found) == 1 else f"{min(found, key=float)} to {max(found, key=float)}")
+    assert re.findall(SOURCES[name], section, re.MULTILINE) == [figure]
 
 
 def test_the_package_and_the_first_paragraph_say_what_swoosh_is() -> None:

@@ -1,4 +1,4 @@
-"""Releases have stored these sentences, and code decides by them. New decisions use a type or a code instead."""
+"""Releases store or send these sentences, and code decides by them. New decisions use a type or a code instead."""
 
 import pytest
 
@@ -9,6 +9,7 @@ from cluster.agents.policy.plans import model, proposals
 from cluster.agents.policy.submissions.secret_holds import SecretHold
 from cluster.agents.policy.tasks import revert
 from cluster.http.whoosh import ingest
+from swoosh import wait_reasons
 
 
 @pytest.mark.parametrize(
@@ -23,6 +24,7 @@ from cluster.http.whoosh import ingest
         (proposals._ACCEPTANCE_CRITERIA_PREFIX, "Acceptance criteria:\n- "),
         (revert._REVERT_REASON_PREFIX, "\n\nThe reason for the revert: "),
         (ingest.MORE_SOURCES_REASON, "more sources were named"),
+        (wait_reasons.UNUSED_PROJECT_WAIT_TEXT, "tasks, or a council"),
     ],
 )
 def test_a_stored_text_is_not_reworded(today, stored):

@@ -131,11 +131,10 @@ def build_todays_usage_summary(source: BoardViewInputs) -> TodaysUsageSummary:
     hints = [f"Today (UTC): {usage.text}."]
     if running:
         hints.append("Running attempts may not have reported all that they have used.")
-    if total.without_tokens or total.without_cost:
+    if has_gaps := total.without_tokens or total.without_cost:
         hints.append("Some attempts have ended without reporting their tokens or cost.")
-    text = (budget or usage).text
-    label = "Today so far" if running and not counted and "at least" not in text else "Today"
-    return TodaysUsageSummary(label, text, " ".join(hints))
+    label = "Today so far" if running and not counted and not has_gaps else "Today"
+    return TodaysUsageSummary(label, (budget or usage).text, " ".join(hints))
 
 
 def build_task_budget_view(rules: TaskRules) -> TaskBudget | None:
