@@ -32,7 +32,7 @@ from swoosh.genesis import Genesis
 PAUSE_SECONDS, REQUEST_SECONDS, PROGRESS_SECONDS = 0.25, 15.0, 5.0
 PIECE_BYTES = 180 << 10
 """In Base64, this much of a backup still fits into a request that one node passes on to another."""
-_WAYS_ON = (
+WAYS_ON = (
     "If the cluster's disks still exist, mount them. If one is lost and the others have a leader, run `swoosh member "
     "replace`. If most are lost, run `swoosh restore`."
 )
@@ -105,19 +105,21 @@ class Bootstrapper:
         for goal in (StorePhase.PREPARED, StorePhase.COMMITTED):
             await self._advance_nodes(named, bootstrap, goal)
         if others := self._list_other_stores(found):
-            raise BootstrapRefused(f"the cluster has begun, but with another store on {', '.join(others)}. {_WAYS_ON}")
+            raise BootstrapRefused(f"the cluster has begun, but with another store on {', '.join(others)}. {WAYS_ON}")
         if silent:
             raise BootstrapUnfinished(f"the cluster has begun, but perhaps not on all nodes. {_list_reasons(silent)}")
         return named
 
-    async def wait_until_ready(self) -> dict[str, str]:
-        """Wait for all nodes to serve. Return those that do not in time, each with its reason."""
+    async def wait_until_ready(self) -> None:
+        """Wait for all nodes to serve. Raise BootstrapUnfinished if some do not in time."""
         deadline = self.clock.monotonic() + self.patience
         while True:
             found, silent = await self._survey_nodes()
             unready = silent | {node: "; ".join(each.missing) for node, each in found.items() if each.missing}
-            if not unready or self.clock.monotonic() >= deadline:
-                return unready
+            if not unready:
+                return
+            if self.clock.monotonic() >= deadline:
+                raise BootstrapUnfinished(f"all nodes have their stores, but not all serve. {_list_reasons(unready)}")
             await self.clock.sleep(PAUSE_SECONDS)
 
     # --- whether the bootstrap is allowed -----------------------------------------------------------------------------
@@ -153,12 +155,12 @@ class Bootstrapper:
         if with_data := [node for node, each in found.items() if not each.empty_disk]:
             raise BootstrapRefused(
                 f"the cluster already has data on {', '.join(with_data)}, so nothing was changed. An interrupted "
-                f"bootstrap can be finished only from the copy of the directory that began it. {_WAYS_ON}"
+                f"bootstrap can be finished only from the copy of the directory that began it. {WAYS_ON}"
             )
         if others := self._list_other_stores(found):
             raise BootstrapRefused(
                 f"this cluster has begun before, with another store on {', '.join(others)}, so nothing was changed. "
-                f"{_WAYS_ON} Only if it has never held anything, delete bootstrap.json and run this command again."
+                f"{WAYS_ON} Only if it has never held anything, delete bootstrap.json and run this command again."
             )
 
     # --- the steps of one node ----------------------------------------------------------------------------------------

@@ -12,8 +12,8 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.agents.receipts.registry import IdentityCache, read_identities, register_identity
-from cluster.agents.receipts.trust import RECEIPT_ROLES
+from cluster.agents.receipts.registry import read_identities, register_identity
+from cluster.cli.certifying import certify_key, find_uncertified_keys
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.formatting import shorten_principal
 from cluster.cli.messages import exit_with_error, print_message
@@ -89,31 +89,13 @@ def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
     `swoosh identity add` does that by itself. Run this once for keys that `swoosh init` or an older version has
     registered. Their names and roles stay as they are.
     """
-
-    async def read(client: Client) -> IdentityCache:
-        registry = IdentityCache(client)
-        await registry.refresh_if_changed()
-        return registry
-
-    registry = connection.run_with_client(read)
-    due = {
-        principal: each
-        for principal, each in sorted(registry.identities.items(), key=lambda entry: entry[1].name)
-        if not each.revoked
-        and "node" not in each.roles
-        and not each.registered_by  # registered again, it would outlive the key that it belongs to
-        and not {*each.roles}.isdisjoint(RECEIPT_ROLES)
-        and key.principal not in (principal, *registry.get_valid_certificates(principal))
-    }
+    due, state_hash = find_uncertified_keys(connection, key)
     if due and not yes:
         for principal, each in due.items():
             print_message(f"{each.name} ({', '.join(each.roles)}): {principal}")
         click.confirm("Certify these keys?", abort=True, err=True)
-    state_hash = registry.state_hash
     for principal, each in due.items():
-        outcome = connection.run_with_client(
-            partial(_reregister_key_to_certify, principal=principal, identity=each, decided_on=state_hash), key
-        )
+        outcome = certify_key(connection, key, principal, each, state_hash)
         if not isinstance(outcome, Accepted):
             print_message(f"{each.name} and the keys after it are not certified yet.")
             print_outcome_and_exit_on_failure(connection, outcome)
@@ -121,17 +103,6 @@ def certify(connection: CommandConnection, yes: bool, key: Key) -> None:
         state_hash = outcome.state_post_hash
     rows = [(each.name, ", ".join(each.roles), principal) for principal, each in due.items()]
     connection.show(due, ("NAME", "ROLES", "PRINCIPAL"), rows, f"Certified now: {len(due)}. No other key needs it.")
-
-
-async def _reregister_key_to_certify(client: Client, principal: str, identity: Identity, decided_on: str) -> Outcome:
-    """Certify the key ``principal`` by registering it again with its unchanged ``identity``.
-
-    The admin who signs this proposal thereby certifies the key.
-
-    The cluster refuses the proposal if its state, such as the key's roles, has changed since the state hash
-    ``decided_on``.
-    """
-    return await register_identity(client, principal, identity, partial(submit_proposal, client, decided_on=decided_on))
 
 
 def _split_comma_lists(texts: tuple[str, ...]) -> tuple[str, ...]:

@@ -15,6 +15,7 @@ import shutil
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from cluster.config import NodeConfig
@@ -46,15 +47,20 @@ _KEY_UPPER_BOUND = b"\xff" * 9  # greater than every key
 class CopiedClusterState:
     """Holds the state of an earlier cluster, copied for a restore.
 
-    ``store`` and ``history`` are copies that may be changed. ``chart_hash`` names the active statechart, and
-    ``completeness`` tells the operator up to which log index the state is complete.
+    ``store`` and ``history`` are copies that may be changed. ``completeness`` tells the operator up to which log index
+    the state is complete.
     """
 
     store: Path
     history: History
     origin: RestoreOrigin
-    chart_hash: str
+    manifest: SnapshotManifest
     completeness: str
+
+    @property
+    def chart_hash(self) -> str:
+        """Return the hash of the statechart that is active in this state."""
+        return self.manifest.chart_hash
 
 
 StateLoader = Callable[[Path, Chart], CopiedClusterState]
@@ -63,6 +69,12 @@ StateLoader = Callable[[Path, Chart], CopiedClusterState]
 The function raises ``CorruptDataError`` with the reason if the state cannot be used, and ``OSError`` if the state
 cannot be read or written.
 """
+
+
+def choose_state_loader(path: Path) -> StateLoader:
+    """Return the loader for ``path``, which is a backup, a snapshot, or a stopped node's data directory."""
+    is_snapshot = is_file(path) or exists(path / MANIFEST_FILE_NAME)
+    return partial(load_from_snapshot if is_snapshot else load_from_store, path)
 
 
 def load_from_snapshot(path: Path, store: Path, chart: Chart) -> CopiedClusterState:
@@ -82,7 +94,7 @@ def load_from_snapshot(path: Path, store: Path, chart: Chart) -> CopiedClusterSt
     completeness = f"complete up to index {manifest.last_applied_index}; later entries of that cluster are not in it"
     with _open_store_copy(path, store) as database:
         return CopiedClusterState(
-            store, history, verify_state_and_build_origin(database, chart, manifest), manifest.chart_hash, completeness
+            store, history, verify_state_and_build_origin(database, chart, manifest), manifest, completeness
         )
 
 
@@ -104,7 +116,7 @@ def load_from_store(path: Path, store: Path, chart: Chart) -> CopiedClusterState
         )
         completeness = _describe_restore_completeness(committed, last) + left_out
         return CopiedClusterState(
-            store, history, verify_state_and_build_origin(database, chart, manifest), manifest.chart_hash, completeness
+            store, history, verify_state_and_build_origin(database, chart, manifest), manifest, completeness
         )
 
 

@@ -204,7 +204,8 @@ def move_store_aside(settings: NodeConfig) -> list[Path]:
     store is lost. The history is moved only if the node will wait, since it may then join another bootstrap's cluster.
     """
     kept = () if settings.file.empty_disk == "wait" else (settings.history_path,)
-    return _rename_with_damaged_suffix(settings, [path for path in list_store_parts(settings) if path not in kept])
+    parts = (settings.store_path, settings.witness_path, *list_store_parts(settings))
+    return _rename_with_damaged_suffix(settings, [path for path in parts if path not in kept])
 
 
 def move_snapshots_aside(settings: NodeConfig) -> list[Path]:

@@ -12,6 +12,7 @@ import pytest
 
 from cluster import config
 from cluster.cli import main, serve
+from cluster.http import ports
 from cluster.integrity import verify
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
@@ -106,7 +107,7 @@ async def test_a_host_name_that_is_not_resolved_yet_lets_the_unit_try_again(monk
 
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
     with exits.raise_instead_of_exiting(), pytest.raises(exits.FatalExit) as stop:
-        await serve._bind_or_exit(_listen("node-1.example"), ("node-1.example", 8101))
+        await ports._bind_or_exit(_listen("node-1.example"), ("node-1.example", 8101))
     assert stop.value.code is ExitCode.UNAVAILABLE
     assert stop.value.reason == "cannot listen on node-1.example:8101: Temporary failure in name resolution"
 
