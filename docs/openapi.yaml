@@ -1069,6 +1069,15 @@ paths:
         "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
+  /admin/report-settings:
+    post:
+      <<: *order
+      summary: "Get the settings with which a node runs, for `swoosh convert`"
+      responses:
+        <<: *orderAnswers
+        "200":
+          description: "The settings, by their keys in `swoosh.toml`"
+          content: {application/json: {schema: {$ref: "#/components/schemas/SettingsReport"}}}
   /admin/transfer-leadership:
     post: {<<: *order, summary: "Transfer leadership to another node. Send this to the leader"}
   /outboxes:
@@ -1908,12 +1917,20 @@ components:
       type: object
       required: [order, node, hlc, signer, signature]
       properties:
-        order: {enum: [snapshot, backup, transfer-leadership, outbox-retry, outbox-pass-over]}
+        order: {enum: [snapshot, backup, report-settings, transfer-leadership, outbox-retry, outbox-pass-over]}
         node: {type: string, description: "The id of the node that is to carry out the order"}
         hlc: {type: string, description: "A timestamp within 30 s of that node's clock"}
         signer: {type: string, description: "A key with the role `admin`"}
         to: {type: [string, "null"], description: "The order's target. For transfer-leadership it is the next leader, for outbox-retry an outbox, and for outbox-pass-over a record, as `outbox/project/seq`"}
         signature: {type: string, description: "A signature of kind `order`"}
+      additionalProperties: false
+
+    SettingsReport:
+      type: object
+      required: [values, digests]
+      properties:
+        values: {type: object, description: "The value of each key"}
+        digests: {type: object, additionalProperties: {type: string}, description: "An HMAC of what the named files hold, which only the holder of the node's signing key can compute"}
       additionalProperties: false
 
     BootstrapOrder:
@@ -2377,6 +2394,7 @@ components:
             status: {type: string, description: "As its issuer has last reported it, such as `active` or `denied`"}
             valid_until: {type: integer, description: Seconds since 1970}
             grace_until: {type: integer, description: "When calls to outside systems stop, in seconds since 1970; 0 after a denial"}
+            has_end: {type: boolean, description: "False if it does not expire. Both times are then in the year 9999"}
             is_renewed: {type: boolean, description: Whether a license authority renews it}
           additionalProperties: false
         traffic:

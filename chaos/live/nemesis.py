@@ -31,7 +31,7 @@ from cluster.chaos.local_faults import LocalFaultInjector
 from cluster.chaos.plan import ALLOWED_EXIT_CODES, FaultKind, FaultStep, StoreFileKind
 from cluster.chaos.programs import BackgroundProgram, ExpectationFailed, UnsupportedOnMachine
 from cluster.chaos.proxies import LinkProxies
-from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
+from cluster.directory.files import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.exits import ExitCode
 from cluster.security import certificates, secret_files

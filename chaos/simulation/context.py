@@ -14,7 +14,7 @@ from chaos.simulation.network import Network
 from chaos.simulation.plan import SKEW_MS, Http, Plan
 from chaos.simulation.virtual_time import EPOCH_US, NodeClock, VirtualLoop
 from chaos.workload.solo import next_build, the_chart
-from cluster.cli.init import KEY_ROLES
+from cluster.directory.per_node_creation import KEY_ROLES
 from cluster.security.node_key import NodeKey
 from cluster.security.tls import PeerPortTlsContext
 from swoosh import genesis as genesis_document

@@ -17,8 +17,8 @@ from typing import Any
 
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.programs import BackgroundProgram, ExpectationFailed, find_free_base_port, run_swoosh_checked, swoosh
-from cluster.cli.keys import RECIPIENTS_FILE_NAME
-from cluster.cli.keys import replace_file_keeping_owner as replace_file
+from cluster.directory.files import RECIPIENTS_FILE_NAME
+from cluster.directory.files import replace_file_keeping_owner as replace_file
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList, build_serve_command
 from cluster.runtime.children import PACKAGE_ROOT
 from cluster.runtime.paths import exists

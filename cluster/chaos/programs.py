@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.agents.workspace.ports import FIRST as FIRST_WORKSPACE_PORT
-from cluster.cli.init import PEER_PORT_OFFSET
+from cluster.directory.addresses import PEER_PORT_OFFSET
 from cluster.runtime.children import (
     PACKAGE_ROOT,
     BlockingProcess,

@@ -25,6 +25,8 @@ COMMAND_GROUPS = {
     "Run a cluster": {
         "dev": "dev",
         "init": "init",
+        "prepare": "prepare",
+        "convert": "convert",
         "move": "move",
         "serve": "serve",
         "status": "inspect",

@@ -3,28 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import click
 
-from cluster import config
-from cluster.cli.cluster_directory import raise_if_authority_is_being_replaced
-from cluster.cli.init import AUTHORITY_LIFETIME, CLOCK_SKEW_ALLOWANCE
-from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
+from cluster.cli.directory_options import exit_on_directory_error, print_apply_advice
 from cluster.cli.messages import exit_if_nothing_to_check, exit_with_error, print_message
 from cluster.cli.options import EXISTING_FOLDER
 from cluster.cli.output import output_option, print_result
 from cluster.cli.replace_authority import replace_authority
-from cluster.config import Misconfigured
 from cluster.config.reader import read_config_file
+from cluster.directory.cluster_directory import ClusterDirectory
+from cluster.directory.node_folder import open_certificate_files
+from cluster.directory.opening import find_platform_directory, open_directory
+from cluster.directory.platform_directory import PlatformDirectory
+from cluster.network.node_list import NODE_LIST_FILE_NAME
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists
-from cluster.security import certificates, secret_files
-from cluster.security.certificates import CertificateAndKey
-from cluster.security.secret_files import SecretError
-from cluster.security.tls import PeerName
+from cluster.security import certificates
 
 _node_directories_argument = click.argument("homes", nargs=-1, required=True, type=EXISTING_FOLDER, metavar="HOME...")
 
@@ -37,18 +34,16 @@ def certs() -> None:
 certs.add_command(replace_authority)
 
 
-@certs.command("list", epilog="Example: swoosh certs list my-cluster/node-1")
+@certs.command("list", epilog="Example: swoosh certs list my-cluster")
 @_node_directories_argument
 @output_option
 def list_(homes: tuple[Path, ...], output: str) -> None:
     """Show when the nodes' certificates expire.
 
-    Each HOME is a node's directory. Exit 1 if a certificate expires within 30 days.
+    HOME is a node's directory, or that of a cluster made with --for. Exit 1 if a certificate expires within 30 days.
     """
-    try:
+    with exit_on_directory_error():
         rows = [row for home in homes for row in _iter_certificate_expiries(home)]
-    except Misconfigured as error:
-        exit_with_error(str(error))
     exit_if_nothing_to_check(rows, f"there is no certificate in {', '.join(map(str, homes))}")
     document = [dict(zip(("file", "expires", "days_left"), row, strict=True)) for row in rows]
     print_result(output, document, ("FILE", "EXPIRES", "DAYS LEFT"), rows)
@@ -56,13 +51,12 @@ def list_(homes: tuple[Path, ...], output: str) -> None:
         raise click.exceptions.Exit(1)
 
 
-@certs.command(epilog="Example: swoosh certs renew my-cluster/node-1 --authority my-cluster")
+@certs.command(epilog="Example: swoosh certs renew my-cluster")
 @_node_directories_argument
 @click.option(
     "--authority",
-    required=True,
     type=EXISTING_FOLDER,
-    help="The directory with ca.key and ca.crt, as swoosh init made it.",
+    help="The directory with ca.key and ca.crt. Default: the cluster's.",
 )
 @click.option(
     "--days",
@@ -71,64 +65,48 @@ def list_(homes: tuple[Path, ...], output: str) -> None:
     show_default=True,
     help="For how many days the certificates are valid.",
 )
-def renew(homes: tuple[Path, ...], authority: Path, days: int) -> None:
+def renew(homes: tuple[Path, ...], authority: Path | None, days: int) -> None:
     """Give nodes a new certificate and key.
 
-    Each HOME is a node's directory. A running node reloads both within seconds.
+    HOME is the cluster's directory, or one node's. A running node reloads both within seconds.
     """
-    try:
-        raise_if_authority_is_being_replaced(authority)
+    with exit_on_directory_error():
         for home in homes:
-            until = _renew_node_certificate(home, authority, days)
-            print_message(f"{home.name} has a new certificate, valid until {until:%Y-%m-%d}.")
-    except (OSError, ValueError, SecretError, Misconfigured) as error:
-        exit_with_error(str(error))
+            if directory := _find_directory(home):
+                issuer = authority or directory.path
+                nodes = [directory.open_certificate_files(node) for node in _select_nodes(directory, home)]
+            elif authority:
+                issuer, nodes = authority, [open_certificate_files(home)]
+            else:
+                raise click.UsageError(f"{home} is not a cluster's directory, so name that with --authority")
+            for files in nodes:
+                until = files.renew(issuer, timedelta(days=days), SystemClock())
+                print_message(f"{files.name.node} has a new certificate, valid until {until:%Y-%m-%d}.")
+            if isinstance(directory, PlatformDirectory):
+                print_apply_advice(directory)
 
 
-def _renew_node_certificate(home: Path, authority: Path, days: int) -> datetime:
-    """Give the node in the directory ``home`` a new certificate and key that are valid for ``days`` days, and return
-    the new expiry time. If the certificate authority's own certificate would expire sooner, extend that certificate
-    too.
+def _find_directory(home: Path) -> ClusterDirectory | None:
+    return open_directory(home) if exists(home / NODE_LIST_FILE_NAME) else find_platform_directory(home)
 
-    Raise ValueError, and replace nothing, if the node's own ``ca.crt`` does not trust the authority.
-    """
-    settings = config.load_config(home / "swoosh.toml")
-    trusted = settings.certificates / certificates.AUTHORITY
-    issuer = CertificateAndKey((authority / certificates.AUTHORITY).read_bytes(), (authority / "ca.key").read_bytes())
-    now = datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)
-    begin, until = now - CLOCK_SKEW_ALLOWANCE, now + timedelta(days=days)
-    if until > certificates.get_latest_expiry(issuer.certificate):
-        end = max(until, now + AUTHORITY_LIFETIME)
-        issuer = certificates.extend_authority_validity(issuer, settings.cluster_id, not_before=begin, not_after=end)
-        until = min(until, certificates.get_latest_expiry(issuer.certificate))
-    name = PeerName(settings.node_id, settings.cluster_id)
-    made = certificates.issue_node_certificate(issuer, name, not_before=begin, not_after=until)
-    try:
-        certificates.check_certificate_issuer(made.certificate, trusted)
-    except ValueError as error:
-        raise ValueError(
-            f"{home.name} keeps its certificate: {error}. Give --authority the directory with the ca.key and ca.crt of "
-            f"cluster {settings.cluster_id}"
-        ) from None
-    recipients = secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)
-    end_s = certificates.get_latest_expiry(issuer.certificate).timestamp()
-    if certificates.read_expiry_time(authority / certificates.AUTHORITY) < end_s:
-        with suppress(OSError):  # it may be write-protected, and its key can prolong it again
-            replace_file_keeping_owner(authority / certificates.AUTHORITY, issuer.certificate)
-    if certificates.read_expiry_time(trusted) < end_s:
-        replace_file_keeping_owner(trusted, issuer.certificate + trusted.read_bytes())
-    replace_file_keeping_owner(
-        settings.certificates / config.TLS_KEY_FILE_NAME, secret_files.encrypt_for_recipients(made.key, recipients)
-    )
-    replace_file_keeping_owner(settings.certificates / certificates.NODE, made.certificate, mode=0o644)
-    return until
+
+def _select_nodes(directory: ClusterDirectory, home: Path) -> list[str]:
+    """Return the node whose folder ``home`` is, or else all nodes."""
+    return [node for node in directory.names if (directory.path / node).resolve() == home.resolve()] or directory.names
+
+
+def _list_certificates(home: Path) -> list[Path]:
+    if directory := find_platform_directory(home):
+        nodes = _select_nodes(directory, home)
+        return [directory.path / node / name for node in nodes for name in (certificates.AUTHORITY, certificates.NODE)]
+    file = home / "swoosh.toml"
+    folder = home / read_config_file(file, None).file.peer.certificates if exists(file) else home
+    return sorted(folder.glob("*.crt"))
 
 
 def _iter_certificate_expiries(home: Path) -> Iterator[tuple[str, str, int]]:
     now_s = SystemClock().wall_us() // 1_000_000
-    file = home / "swoosh.toml"
-    folder = home / read_config_file(file, None).file.peer.certificates if exists(file) else home
-    for path in sorted(folder.glob("*.crt")):
+    for path in _list_certificates(home):
         try:
             until_s = certificates.read_expiry_time(path)
         except ValueError as error:

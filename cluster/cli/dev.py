@@ -21,9 +21,9 @@ from cluster.cli.dev_demo import DemoResult, DevDemo
 from cluster.cli.dev_folder import DEV_NODE_COUNT
 from cluster.cli.dev_sample import DevSampleProject
 from cluster.cli.errors import run_async_command
-from cluster.cli.init import MAX_PORT, PEER_PORT_OFFSET
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT, is_default_endpoint_used_by_another_program
 from cluster.cli.messages import exit_with_error, print_message
+from cluster.directory.addresses import MAX_PORT, PEER_PORT_OFFSET
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import catch_stop_signals
 from swoosh.text import replace_unprintable

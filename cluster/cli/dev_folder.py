@@ -17,8 +17,10 @@ from cluster.agents.connecting import RUNNING_LOCK_FILE
 from cluster.agents.councils.roles import DEFAULT_ROLES
 from cluster.agents.local.node_ports import FIRST_PORT, find_free_base_port, read_node_ports, write_node_ports
 from cluster.agents.names import is_file_locked_exclusively
-from cluster.cli.init import DEFAULT_WINDOWS, KEY_ROLES, Plan, create, parse_window_settings, renew_license
 from cluster.cli.local_cluster import PEOPLE, LocalServer
+from cluster.cli.window_option import DEFAULT_WINDOWS, parse_window_settings
+from cluster.directory.licenses import renew_license
+from cluster.directory.per_node_creation import KEY_ROLES, Plan, create
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import sync_tree_to_disk

@@ -1,37 +1,28 @@
 """Implements ``swoosh keys``, which manages signing keys and the age identities that decrypt secrets.
 
 A private key never leaves its file.
-
-A node's secrets are next to its ``swoosh.toml``, encrypted for the recipients in ``recipients.txt``: first the node's
-own identity, then the offline identity. Rotating a node's identity encrypts every secret twice: first for both the old
-and the new identity, and then without the old identity. So the node's current identity can decrypt every secret even if
-the rotation is interrupted.
 """
 
 from __future__ import annotations
 
-import stat
 import sys
-from collections.abc import Iterable
-from itertools import pairwise
 from pathlib import Path
 
 import click
 
-from cluster import config
+from cluster.cli.directory_options import exit_on_directory_error, print_apply_advice
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE, EXISTING_FOLDER
 from cluster.cli.output import output_option, print_result
-from cluster.config import Misconfigured
-from cluster.runtime.durable import replace_file_atomically, sync_tree_to_disk
+from cluster.directory.files import RECIPIENTS_FILE_NAME
+from cluster.directory.node_folder import list_encrypted_node_files, load_secret_decryptor, rotate_identity
+from cluster.directory.opening import find_platform_directory
+from cluster.directory.platform_directory import PlatformDirectory
+from cluster.runtime.durable import sync_tree_to_disk
 from cluster.runtime.paths import exists
 from cluster.security import owners, secret_files
-from cluster.security.secret_files import AGE_FILE_SUFFIX, SecretError, SecretFileDecryptor
-from swoosh import text as text_file
+from cluster.security.secret_files import AGE_FILE_SUFFIX, SecretError
 from swoosh.client import Key
-
-RECIPIENTS_FILE_NAME = "recipients.txt"
-OWN_RECIPIENT_COMMENT = "# this node"
 
 _node_directory_argument = click.argument("home", type=EXISTING_FOLDER)
 
@@ -86,22 +77,24 @@ def show_key(path: Path, output: str) -> None:
         _print_fields(output, path=str(path), principal=principal)
 
 
-@keys.command(epilog="Example: swoosh keys recipients my-cluster/node-1")
+@keys.command(epilog="Example: swoosh keys recipients my-cluster")
 @_node_directory_argument
 @output_option
 def recipients(home: Path, output: str) -> None:
-    """List who can decrypt a node's secrets.
+    """List who can decrypt the nodes' secrets.
 
-    HOME is the node's directory. It also checks that the node's own age identity decrypts each secret.
+    HOME is the cluster's directory, or a node's if the cluster was made without --for. It also checks that each node
+    can decrypt its secrets.
     """
-    try:
-        vault, secrets = _load_secret_decryptor(home), list_encrypted_node_files(home)
+    with exit_on_directory_error():
+        if directory := find_platform_directory(home):
+            _print_shared_recipients(directory, output)
+            return
+        vault, secrets = load_secret_decryptor(home), list_encrypted_node_files(home)
         own = vault.read_age_public_key()
         listed = secret_files.read_recipients_file(home / RECIPIENTS_FILE_NAME)
         for path in secrets:
             vault.decrypt_file(path)
-    except (SecretError, Misconfigured) as error:
-        exit_with_error(str(error))
     document = {"recipients": listed, "own": own, "secrets": [path.name for path in secrets]}
     print_result(
         output, document, ("RECIPIENT", ""), [(each, "this node" if each == own else "offline") for each in listed]
@@ -114,15 +107,42 @@ def recipients(home: Path, output: str) -> None:
         )
 
 
-@keys.command(epilog="Example: swoosh keys seal gitea-secret --into my-cluster/node-1")
+def _print_shared_recipients(directory: PlatformDirectory, output: str) -> None:
+    secrets, holders = directory.list_shared_secrets(), {}
+    for node in directory.names:
+        vault = directory.get_decryptor(node)
+        holders[vault.read_age_public_key()] = node
+        for path in (*secrets, *directory.list_own_secrets(node)):
+            vault.decrypt_file(path)
+    holders |= dict.fromkeys(directory.read_offline_recipients(), "offline")
+    document = {"recipients": list(holders), "secrets": [path.name for path in secrets]}
+    print_result(output, document, ("RECIPIENT", ""), holders.items())
+    print_message("Each node can decrypt its own keys and all shared secrets.")
+
+
+@keys.command(epilog="Example: swoosh keys seal gitea-secret --into my-cluster")
 @click.argument("path", type=EXISTING_FILE)
-@click.option("--into", type=EXISTING_FOLDER, help="The node's directory. Default: the directory that contains PATH.")
+@click.option(
+    "--into",
+    type=EXISTING_FOLDER,
+    help="The cluster's directory, or a node's if the cluster was made without --for. Default: where PATH is.",
+)
 def seal(path: Path, into: Path | None) -> None:
-    """Encrypt the file PATH for a node.
+    """Encrypt the file PATH for the nodes.
 
     The encrypted file has the same name, followed by .age. Delete the unencrypted file yourself.
     """
     home = into or path.parent
+    with exit_on_directory_error():
+        if directory := find_platform_directory(home):
+            name = path.name + AGE_FILE_SUFFIX
+            verb = "Replaced" if exists(directory.config_folder / name) else "Made"
+            directory.seal_secret(name, path.read_bytes())
+            print_message(
+                f'{verb} {directory.config_folder / name}. Name it in swoosh.toml as "{name}", and delete {path}.'
+            )
+            print_apply_advice(directory)
+            return
     target = home / (path.name + AGE_FILE_SUFFIX)
     try:
         secret_files.write_private_file(
@@ -140,34 +160,28 @@ def seal(path: Path, into: Path | None) -> None:
     print_message(f"Sealed into {target}. Name that file in swoosh.toml, and delete {path} once every node has it.")
 
 
-@keys.command(epilog="Example: swoosh keys rotate my-cluster/node-1")
+@keys.command(epilog="Example: swoosh keys rotate my-cluster")
 @_node_directory_argument
 def rotate(home: Path) -> None:
-    """Replace the key that decrypts a node's secrets.
+    """Replace the keys that decrypt the nodes' secrets.
 
-    The node in the directory HOME gets a new age identity. Its secrets are encrypted again, for that identity and for
-    the other recipients.
+    Each node of the cluster in HOME gets a new age identity, and all secrets are encrypted again.
 
-    If HOME is a copy, as with Kubernetes, give the node the new *.age files before the new identity. Then restart it.
+    If the cluster was made without --for, HOME is one node's directory. If that is a copy, give the node the new *.age
+    files before the new identity. Then restart it.
     """
-    try:
-        held = _load_secret_decryptor(home)
-        own = held.read_age_public_key()
-        others = _list_other_recipients(home / RECIPIENTS_FILE_NAME, own)
-        identity, recipient = secret_files.generate_age_identity()
-        plain = {path: held.decrypt_file(path) for path in list_encrypted_node_files(home)}
-        _write_encrypted_files(plain, [own, recipient, *others])
-        replace_file_keeping_owner(held.path, identity)
-        _write_encrypted_files(plain, [recipient, *others])
-        lines = [OWN_RECIPIENT_COMMENT, recipient, "# offline", *others]
-        replace_file_keeping_owner(home / RECIPIENTS_FILE_NAME, "\n".join([*lines, ""]).encode())
-    except (OSError, SecretError, Misconfigured) as error:
-        exit_with_error(str(error))
-    print_message(f"{len(plain)} secrets of {home.name} are sealed for {recipient}.")
-    for path in plain:
+    with exit_on_directory_error():
+        if directory := find_platform_directory(home):
+            directory.rotate_identities()
+            print_message(f"The secrets of {', '.join(directory.names)} are sealed for new identities.")
+            print_apply_advice(directory)
+            return
+        vault, sealed = load_secret_decryptor(home), rotate_identity(home)
+        print_message(f"{len(sealed)} secrets of {home.name} are sealed for {vault.read_age_public_key()}.")
+    for path in sealed:
         if home.resolve() not in path.parents:
             print_message(f"If other nodes use {path}, too, seal it for each of them before they restart.")
-    if held.path.resolve().parent == home.resolve():
+    if vault.path.resolve().parent == home.resolve():
         print_message(
             "A node that runs here needs no restart. One elsewhere needs the *.age files before the new identity."
         )
@@ -175,61 +189,6 @@ def rotate(home: Path) -> None:
         print_message(
             f"A node that systemd or a container runs has a copy of the old one: systemctl restart swoosh@{home.name}"
         )
-
-
-def _list_other_recipients(path: Path, own: str) -> list[str]:
-    """List the recipients in the file ``path`` other than the node's own recipient ``own``.
-
-    Also leave out the node's previous identity, which the file still names after an interrupted key rotation.
-    """
-    listed, lines = secret_files.read_recipients_file(path), text_file.decode_text_file(path.read_bytes()).splitlines()
-    last = [below.strip() for line, below in pairwise(lines) if line.strip() == OWN_RECIPIENT_COMMENT]
-    return [each for each in listed if each not in (own, *last)]
-
-
-def list_encrypted_node_files(home: Path) -> list[Path]:
-    """List the encrypted files of the node in the directory ``home``: the files in that directory, and files
-    elsewhere that the node's configuration names.
-    """
-    settings = config.load_config(home / "swoosh.toml")
-    used = filter(secret_files.is_encrypted_file, (*settings.used, *(settings.caller_tls or ())))
-    found = (
-        *home.glob(f"*{AGE_FILE_SUFFIX}"),
-        settings.key_path,
-        settings.certificates / config.TLS_KEY_FILE_NAME,
-        *used,
-    )
-    return sorted({path.resolve() for path in found})
-
-
-def _load_secret_decryptor(home: Path) -> SecretFileDecryptor:
-    return config.load_config(home / "swoosh.toml").vault
-
-
-def _write_encrypted_files(plain: dict[Path, bytes], recipients: Iterable[str]) -> None:
-    for path, content in plain.items():
-        replace_file_keeping_owner(path, secret_files.encrypt_for_recipients(content, list(recipients)))
-
-
-def replace_file_keeping_owner(path: Path, data: bytes, *, mode: int = 0o600) -> None:
-    """Atomically replace the content of the file ``path`` with ``data``, and sync it to disk.
-
-    If ``path`` is a link, replace the link's target.
-
-    The file keeps its owner, group and mode, so that a node can still read the file after root has replaced it. A new
-    file gets ``mode``, and the owner of its directory.
-    """
-    path = path.resolve()
-    with replace_file_atomically(path) as draft:
-        draft.unlink(missing_ok=True)
-        secret_files.write_private_file(draft, data)
-        if exists(path):
-            like = path.stat()
-            mode = stat.S_IMODE(like.st_mode)
-        else:
-            like = path.parent.stat()
-        owners.copy_ownership(draft, like)
-        draft.chmod(mode)
 
 
 def _print_fields(output: str, **fields: str) -> None:

@@ -1,6 +1,7 @@
 """Finds the cluster that a command uses.
 
-``--cluster NAME`` reads endpoints, key and token from ``~/.config/swoosh/NAME.toml``.
+``--cluster NAME`` reads endpoints, key and token from ``~/.config/swoosh/NAME.toml``. If there is no such file,
+NAME may be a cluster's directory, which gives its address and its admin's key.
 
 The command line takes precedence, then the named cluster, then the environment. So a variable that was set for one
 cluster never applies to another. Without any of these, a command in a git repository uses the cluster and project that
@@ -27,7 +28,10 @@ from cluster.agents.git.command import GitError
 from cluster.agents.home import ClusterMembershipFile, RepositoryHome, find_repository_home, get_user_config_folder
 from cluster.agents.local import dev_record
 from cluster.network.ports import is_closed_local_port
+from cluster.runtime.paths import exists, is_dir
 from swoosh import text
+from swoosh.client import pins
+from swoosh.client.local_reads import is_plain_loopback_url
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:8101"
 _META, _DEV = "swoosh.cluster", "swoosh.dev"
@@ -108,7 +112,7 @@ def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | Non
         return
     path = get_user_config_folder() / f"{name}.toml"
     try:
-        named = ClusterMembershipFile.read(path)
+        named = ClusterMembershipFile.read(path) if exists(path) or not is_dir(Path(name)) else _read_directory(name)
     except FileNotFoundError:
         others = ", ".join(_list_cluster_names()) or "none"
         raise click.BadParameter(f"there is no {path}; known clusters: {others}") from None
@@ -116,6 +120,37 @@ def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | Non
         raise click.BadParameter(f"{path}: {text.describe_read_error(error)}") from None
     own = _read_workspace_membership()
     ctx.meta[_META] = own if own and _matches_workspace_cluster(named, own) else named
+
+
+def _read_directory(name: str) -> ClusterMembershipFile:
+    """Return the address and the admin's key of the cluster whose directory is ``name``."""
+    from cluster.directory.summary import ADMIN_KEY_FILE, ClusterSummary
+
+    path = Path(name).absolute()
+    try:
+        endpoint = ClusterSummary.read(path).endpoint
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+    key = str(path / ADMIN_KEY_FILE) if exists(path / ADMIN_KEY_FILE) else ""
+    if endpoint:
+        return ClusterMembershipFile((endpoint,), key=key)
+    from cluster.directory.opening import open_directory  # takes long to load
+
+    return ClusterMembershipFile(tuple(open_directory(path).urls.values()), key=key)
+
+
+def pin_loopback_endpoints(endpoints: Iterable[str], known: Iterable[str]) -> tuple[str, ...]:
+    """Give the https:// ``endpoints`` on this machine the key that the cluster's ``known`` endpoints pin, if any.
+
+    Such an endpoint is usually a forwarded port, whose address is not in the certificate.
+    """
+    pin = next(filter(None, map(pins.extract_pin, known)), None)
+
+    def is_forwarded(url: str) -> bool:
+        is_unpinned = url.startswith("https://") and not pins.extract_pin(url)
+        return is_unpinned and is_plain_loopback_url(url.replace("https", "http", 1))
+
+    return tuple(pins.add_pin(url, pin) if pin and is_forwarded(url) else url for url in endpoints)
 
 
 def _find_implicit_cluster() -> ClusterMembershipFile:
@@ -194,5 +229,5 @@ cluster_option = click.option(
     expose_value=False,
     callback=_load_cluster_option,
     shell_complete=_complete_cluster_name,
-    help="Take endpoints, key and token from ~/.config/swoosh/NAME.toml.",
+    help="Take endpoints, key and token from ~/.config/swoosh/NAME.toml, or from the cluster's directory NAME.",
 )

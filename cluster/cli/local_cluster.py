@@ -16,8 +16,10 @@ from cluster.agents.home import RepositoryHome
 from cluster.agents.local.supervisor import ServiceFailed
 from cluster.agents.local.temporary_nodes import run_nodes_while_commands_need_them
 from cluster.agents.workspace.factory import WorkspaceFactory
-from cluster.cli.init import Plan, create, parse_window_settings, renew_license
+from cluster.cli.window_option import parse_window_settings
 from cluster.config import packaged_chart
+from cluster.directory.licenses import renew_license
+from cluster.directory.per_node_creation import Plan, create
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import run_until_stop_signal
 from cluster.runtime.randomness import SystemEntropy

@@ -140,7 +140,7 @@ def _confirm_and_write_config_change(change: InstallFileChange, *, yes: bool) ->
     """Show the text that `swoosh mcp install` would add to a coding agent's configuration file, and write the file
     if the user agrees or ``yes`` is set.
     """
-    from cluster.cli.keys import replace_file_keeping_owner
+    from cluster.directory.files import replace_file_keeping_owner
 
     by_hand = "" if change.text is not None else " This file can only be changed by hand."
     click.echo(f"Add to {change.path}:{by_hand}\n\n{indent(change.added, '    ')}")

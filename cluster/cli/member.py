@@ -7,7 +7,8 @@ import click
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.health_survey import ClusterHealthSurvey, fetch_health_of_members
-from cluster.cli.member_change import LOOK_SECONDS, SETTINGS, allow_difference_option, change
+from cluster.cli.member_change import change
+from cluster.cli.member_change_steps import LOOK_SECONDS, SETTINGS, allow_difference_option
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import add_unsupported_command, yes_option
 from cluster.cli.propose import ProposalToSign, register_proposal_command

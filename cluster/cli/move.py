@@ -14,11 +14,12 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local import moving
 from cluster.agents.local.files import get_former_nodes_folder
 from cluster.agents.local.pinned_key import CERTIFICATE, KEY, PinnedTlsKey
+from cluster.cli.directory_options import parse_node_addresses
 from cluster.cli.errors import exit_on_storage_error, run_async_command
-from cluster.cli.init import Plan, create, parse_node_addresses
-from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.config.editing import set_toml_keys
+from cluster.directory.files import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
+from cluster.directory.per_node_creation import Plan, create
 from cluster.integrity import restore
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists

@@ -12,7 +12,6 @@ import asyncio
 import sys
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -20,22 +19,21 @@ import click
 import msgspec
 
 from cluster import config
-from cluster.cli.cluster_directory import NEXT_AUTHORITY_FILE, ClusterDirectory
 from cluster.cli.connection import CommandConnection, add_connection_options, is_option_or_cluster_given
-from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error, run_async_command
-from cluster.cli.init import AUTHORITY_LIFETIME, CERTIFICATE_LIFETIME, CLOCK_SKEW_ALLOWANCE
-from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
+from cluster.cli.directory_options import choose_endpoints, exit_on_directory_error
+from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FOLDER, yes_option
-from cluster.config import Misconfigured
-from cluster.config.reader import read_config_file
+from cluster.directory.authority import NodeCertificateFiles, build_authority_files, load_or_create_next_authority
+from cluster.directory.cluster_directory import ClusterDirectory
+from cluster.directory.files import NEXT_AUTHORITY_FILE, write_files
+from cluster.directory.opening import open_directory
+from cluster.directory.platform_directory import PlatformDirectory
+from cluster.directory.summary import ADMIN_KEY_FILE
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.durable import sync_directory
 from cluster.runtime.paths import exists
-from cluster.security import certificates, secret_files
+from cluster.security import certificates
 from cluster.security.certificates import AUTHORITY, NODE, CertificateAndKey, TrustedAuthorities
-from cluster.security.secret_files import SecretError
-from cluster.security.tls import NodeTlsCredentials, PeerName
 from swoosh.client import Client, Key, Policy, Unavailable
 from swoosh.client.tokens import (
     KeyTokens,
@@ -55,61 +53,6 @@ CERTIFICATE_FILES = (AUTHORITY, NODE, config.TLS_KEY_FILE_NAME)
 No step changes all these files. But copying them all lets the operator repeat one command, and also updates a node that
 has missed a step.
 """
-_PRIVATE_KEY_HEADER = b"-----BEGIN PRIVATE KEY-----"
-
-
-class NodeCertificateFiles:
-    """Manages the certificate files in one node's directory.
-
-    This works without the node's age identity, which may exist only on the node's machine.
-    """
-
-    def __init__(self, directory: ClusterDirectory, node: str) -> None:
-        if not directory.has_node_directory(node):
-            raise Misconfigured(f"{node} is a member, but {directory.path} lacks its directory; copy it here")
-        self._name, self._home = PeerName(node, directory.cluster_id), directory.path / node
-        self.folder = self._home / read_config_file(directory.get_config_path(node), {}).file.peer.certificates
-        self._recipients = secret_files.read_recipients_file(self._home / RECIPIENTS_FILE_NAME)
-        self._read_trusted_authorities()  # fails before anything is changed
-
-    def add_trusted_authority(self, authority: CertificateAndKey) -> None:
-        """Add the certificate of ``authority`` to the node's file of trusted certificate authorities, unless it is
-        there already.
-        """
-        if certificates.compute_authority_id(authority.certificate) not in self._read_trusted_authorities().authorities:
-            replace_file_keeping_owner(
-                self.folder / AUTHORITY, authority.certificate + (self.folder / AUTHORITY).read_bytes()
-            )
-
-    def issue_certificate(self, authority: CertificateAndKey) -> None:
-        """Give the node a new key and a certificate from ``authority``, unless its certificate is already from that
-        authority.
-
-        The certificate is written after the key, so a certificate from the new authority shows that both files are
-        complete.
-        """
-        if self._read_trusted_authorities().issuer == certificates.compute_authority_id(authority.certificate):
-            return
-        now = _utc_now()
-        until = min(now + CERTIFICATE_LIFETIME, certificates.get_latest_expiry(authority.certificate))
-        made = certificates.issue_node_certificate(
-            authority, self._name, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=until
-        )
-        replace_file_keeping_owner(
-            self.folder / config.TLS_KEY_FILE_NAME, secret_files.encrypt_for_recipients(made.key, self._recipients)
-        )
-        replace_file_keeping_owner(self.folder / NODE, made.certificate, mode=0o644)
-
-    def remove_other_authorities(self, authority: CertificateAndKey) -> None:
-        """Make the node trust only the certificate authority ``authority``."""
-        replace_file_keeping_owner(self.folder / AUTHORITY, authority.certificate)
-
-    def _read_trusted_authorities(self) -> TrustedAuthorities:
-        trusted, own = ((self.folder / name).read_bytes() for name in (AUTHORITY, NODE))
-        try:
-            return certificates.list_trusted_authorities(NodeTlsCredentials(self.folder, trusted, own, key=b""))
-        except ValueError:
-            raise Misconfigured(f"{AUTHORITY} or {NODE} in {self.folder} is damaged; copy both from the node") from None
 
 
 class AuthorityReplacementStep(NamedTuple):
@@ -131,7 +74,9 @@ REPLACEMENT_STEPS = (
         lambda has, new: new in has.authorities,
     ),
     AuthorityReplacementStep(
-        "get certificates from it", NodeCertificateFiles.issue_certificate, lambda has, new: has.issuer == new
+        "get certificates from it",
+        lambda files, authority: files.issue_certificate(authority, SystemClock()),
+        lambda has, new: has.issuer == new,
     ),
     AuthorityReplacementStep(
         "refuse the old authority",
@@ -180,35 +125,37 @@ def replace_authority(
     """Replace the certificate authority without an outage.
 
     DIRECTORY is the one that `swoosh init` made; without --endpoint, the nodes that it lists are asked. In each of
-    three steps, the command changes files in the nodes' directories, and waits until the nodes use them. Copy them to
-    nodes that run elsewhere when it says so. If it is interrupted, run it again.
+    three steps, the command changes files in the nodes' directories, and waits until the nodes use them. When it says
+    so, run DIRECTORY/apply, or copy the files to nodes that run elsewhere. If it is interrupted, run it again.
     """
-    try:
-        with exit_on_storage_error():
-            files = ClusterDirectory(directory)
-            endpoints = connection.endpoints if is_option_or_cluster_given("endpoints") else tuple(files.urls.values())
-            token = (
-                connection.token
-                if is_option_or_cluster_given("token") or is_option_or_cluster_given("reading_key")
-                else _derive_admin_token(files) or connection.token
-            )
-            guide = AuthorityReplacementCommand(files, endpoints, token, frozenset(stopped), wait)
-            nodes = {
-                node: NodeCertificateFiles(files, node)
-                for node in run_async_command(guide.verify_replaceable_and_list_members())
-            }
-            if not (yes or exists(directory / NEXT_AUTHORITY_FILE)) and sys.stdin.isatty():
-                click.confirm(f"Replace the certificate authority of {', '.join(nodes)}?", abort=True, err=True)
-            authority = _load_or_create_next_authority(files)
-            run_async_command(guide.complete_replacement_steps(nodes, authority))
-            _install_authority(directory, authority)
-    except (Misconfigured, SecretError, ValueError) as error:
-        exit_with_error(str(error))
+    with exit_on_directory_error():
+        files = open_directory(directory)
+        endpoints = choose_endpoints(connection, files)
+        token = (
+            connection.token
+            if is_option_or_cluster_given("token") or is_option_or_cluster_given("reading_key")
+            else _derive_admin_token(files) or connection.token
+        )
+        guide = AuthorityReplacementCommand(files, endpoints, token, frozenset(stopped), wait)
+        nodes = {
+            node: files.open_certificate_files(node)
+            for node in run_async_command(guide.verify_replaceable_and_list_members())
+        }
+        for each in nodes.values():
+            each.read_trusted_authorities()  # fails before anything is changed
+        if not (yes or exists(directory / NEXT_AUTHORITY_FILE)) and sys.stdin.isatty():
+            click.confirm(f"Replace the certificate authority of {', '.join(nodes)}?", abort=True, err=True)
+        authority = load_or_create_next_authority(directory, files.cluster_id, SystemClock())
+        run_async_command(guide.complete_replacement_steps(nodes, authority))
+        write_files(directory, build_authority_files(authority))
     print_message(
         f"The old authority is refused. The new one is in {directory}: keep its ca.key safe, and delete older copies."
     )
     for node in stopped:
-        print_message(f"Before you start {node}, give it {', '.join(CERTIFICATE_FILES)} from {nodes[node].folder}.")
+        if isinstance(files, PlatformDirectory):
+            print_message(f"{node} gets its new files from {files.apply_command}")
+        else:
+            print_message(f"Before you start {node}, give it {', '.join(CERTIFICATE_FILES)} from {nodes[node].folder}.")
     new = certificates.compute_authority_id(authority.certificate)
     connection.show({"authority": new, "nodes": list(nodes)}, ("NODE", "AUTHORITY"), [(node, new) for node in nodes])
 
@@ -272,10 +219,12 @@ class AuthorityReplacementCommand:
         clock, reported = SystemClock(), list[str]()
         deadline, report_at = clock.monotonic() + self.wait, clock.monotonic() + WAIT_NOTICE_SECONDS
         obstacles = await self._explain_nodes_not_done_with_step(step, new, nodes)
-        if obstacles:
+        if obstacles and isinstance(self.files, PlatformDirectory):
+            print_message(f"Run {self.files.apply_command} now, in another terminal.")
+        elif obstacles:
             print_message("If these nodes run elsewhere, copy the files into their directories there now:")
-        for node in obstacles:
-            print_message(f"  {node}: {' '.join(str(nodes[node].folder / name) for name in CERTIFICATE_FILES)}")
+            for node in obstacles:
+                print_message(f"  {node}: {' '.join(str(nodes[node].folder / name) for name in CERTIFICATE_FILES)}")
         while obstacles:
             now, lines = clock.monotonic(), [f"Waiting: {node} {why}" for node, why in obstacles.items()]
             if lines != reported and now >= min(report_at, deadline):
@@ -318,10 +267,7 @@ class AuthorityReplacementCommand:
         if not documents:
             raise Unavailable(str(answers[0]))
         for each in documents:
-            if each["cluster_id"] != self.files.cluster_id:
-                exit_with_error(
-                    f"{self.files.path} belongs to {self.files.cluster_id}, but {each['cluster_id']} has answered"
-                )
+            self.files.check_cluster_id(each["cluster_id"])
             if each.get("member_change"):
                 exit_with_error(
                     "a change of members is in progress; finish or cancel it first, with `swoosh member change`"
@@ -338,32 +284,5 @@ class AuthorityReplacementCommand:
 
 
 def _derive_admin_token(files: ClusterDirectory) -> KeyTokens | None:
-    key = files.path / "keys" / "admin.pem"
+    key = files.path / ADMIN_KEY_FILE
     return KeyTokens(lambda: Key.load(key)) if exists(key) else None
-
-
-def _load_or_create_next_authority(files: ClusterDirectory) -> CertificateAndKey:
-    """Return the new certificate authority that will replace the cluster's current one.
-
-    Load it if an interrupted run has already created it, and otherwise create it.
-    """
-    path, now = files.path / NEXT_AUTHORITY_FILE, _utc_now()
-    if not exists(path):
-        made = certificates.create_certificate_authority(
-            files.cluster_id, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=now + AUTHORITY_LIFETIME
-        )
-        replace_file_keeping_owner(path, made.certificate + made.key)
-    certificate, begins, key = path.read_bytes().partition(_PRIVATE_KEY_HEADER)
-    certificates.parse_private_key(begins + key, f"the key in {path}")
-    return CertificateAndKey(certificate, begins + key)
-
-
-def _install_authority(directory: Path, authority: CertificateAndKey) -> None:
-    replace_file_keeping_owner(directory / "ca.key", authority.key)
-    replace_file_keeping_owner(directory / AUTHORITY, authority.certificate, mode=0o644)
-    (directory / NEXT_AUTHORITY_FILE).unlink()
-    sync_directory(directory)
-
-
-def _utc_now() -> datetime:
-    return datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)

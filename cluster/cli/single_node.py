@@ -18,8 +18,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from cluster import config
-from cluster.cli.init import DEFAULT_WINDOWS, Plan, create, parse_window_settings
+from cluster.cli.window_option import DEFAULT_WINDOWS, parse_window_settings
 from cluster.config import Address, NodeConfig, SingleNodeOptions
+from cluster.directory.per_node_creation import Plan, create
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists
 from cluster.runtime.randomness import Entropy

@@ -13,7 +13,7 @@ from swoosh.text import parse_toml
 _TABLE_HEADER_PATTERN = re.compile(r"^[ \t]*\[", re.MULTILINE)
 
 
-def set_toml_keys(text: str, table: str, values: Mapping[str, str | None]) -> str:
+def set_toml_keys(text: str, table: str, values: Mapping[str, str | list[str] | None]) -> str:
     """Return the TOML ``text`` with the keys in ``values`` set in ``table``. A value of None removes its key.
 
     The table "" is the top level of the file.

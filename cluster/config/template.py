@@ -1,15 +1,17 @@
-"""Renders the `swoosh.toml` that `swoosh init` writes for each node. It contains only keys without a default."""
+"""Renders the `swoosh.toml` that `swoosh init` writes: one for each node, or one that all nodes share."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from cluster.config.values import Address, format_address
 
-_CONFIG_TEMPLATE = """\
+NODE_CONFIG_HEADER = """\
 # One node of a SWOOSH cluster. docs/reference/configuration.md has all keys with their defaults. A variable overrides a
 # key: http.listen is SWOOSH_HTTP_LISTEN.
+"""
+_CONFIG_TEMPLATE = """\
 node = "{node}"
 cluster_id = "{cluster_id}"
 genesis = "../genesis.json"
@@ -25,6 +27,36 @@ listen = "{peer}"
 [members]
 {members}
 """
+SHARED_CONFIG_HEADER = """\
+# The configuration of all nodes. After an edit, run ../apply. docs/reference/configuration.md has all keys with their
+# defaults. Files that it names must be in this folder; `swoosh keys seal` puts secrets here.
+"""
+_SHARED_CONFIG_TEMPLATE = """\
+cluster_id = "{cluster_id}"
+genesis = "genesis.json"
+license = "license.json"
+empty_disk = "wait"
+
+[http]
+listen = "{http}"
+readers = "{readers}"
+trusted_proxies = {proxies}
+# For TLS, copy your certificate here, seal its key, and enable these lines:
+# tls_certificate = "tls.crt"
+# tls_key = "tls.key.age"
+# plain_http = "nobody"
+
+[peer]
+listen = "{peer}"
+
+# `swoosh member change` writes this table.
+[members]
+{members}
+
+[whoosh]
+roles = "{roles}"
+"""
+ROLE_FILE_NAME = "roles.yaml"
 _INSECURE_WHOOSH_KEYS = """\
 # Made with --insecure-signers: callers without a token have these roles. Never use this in production.
 anonymous = ["agent", "developer", "service"]
@@ -53,12 +85,41 @@ def render_config_file(
     whoosh = (f"legacy_url = {json.dumps(replaces)}\n" if replaces else "") + (
         _INSECURE_WHOOSH_KEYS if insecure else ""
     )
-    text = _CONFIG_TEMPLATE.format(
+    text = NODE_CONFIG_HEADER + _CONFIG_TEMPLATE.format(
         node=node,
         cluster_id=cluster_id,
         http=format_address(http),
         readers='readers = "keys"\n' if private else "",
         peer=format_address(peer),
-        members="\n".join(f'{name} = "{format_address(address)}"' for name, address in members.items()),
+        members=_render_members(members),
     )
     return f"{text}\n[whoosh]\n{whoosh}" if whoosh else text
+
+
+def render_shared_config_file(
+    *,
+    cluster_id: str,
+    http: Address,
+    peer: Address,
+    members: Mapping[str, Address],
+    proxies: Sequence[str],
+    replaces: str,
+) -> str:
+    """Return the text of the `swoosh.toml` that all nodes share.
+
+    Reads are restricted unless the cluster ``replaces`` a running WHOOSH, whose callers have no keys.
+    """
+    text = SHARED_CONFIG_HEADER + _SHARED_CONFIG_TEMPLATE.format(
+        cluster_id=cluster_id,
+        http=format_address(http),
+        readers="anybody" if replaces else "keys",
+        proxies=json.dumps(list(proxies)),
+        peer=format_address(peer),
+        members=_render_members(members),
+        roles=ROLE_FILE_NAME,
+    )
+    return f"{text}legacy_url = {json.dumps(replaces)}\n" if replaces else text
+
+
+def _render_members(members: Mapping[str, Address]) -> str:
+    return "\n".join(f'{name} = "{format_address(address)}"' for name, address in members.items())

@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 from aiohttp import web
 
+from cluster.config import Misconfigured
 from cluster.http import checks, responses, transition
 from cluster.http.authorisation import requires
 from cluster.http.open_streams import OPEN_STREAMS
@@ -23,9 +24,11 @@ from cluster.http.request import LIMITS_APP_KEY, NODE_APP_KEY, get_request_conte
 from cluster.http.responses import EarlyResponse
 from cluster.network.node_list import TARGET_NODE_HEADER
 from cluster.node.node import Node
+from cluster.node.settings_report import SETTINGS_ORDER, build_settings_report
 from cluster.node.waiting import BOOTSTRAP_PATH
 from cluster.runtime.clock import run_with_timeout
 from cluster.security.permissions import Permission, explain_order_denial
+from cluster.security.secret_files import SecretError
 from cluster.storage import backup
 from cluster.storage.history import History
 from cluster.storage.snapshot_install import READ_CHUNK_BYTES, SnapshotFile, describe_snapshot_files, read_file_chunk
@@ -214,6 +217,20 @@ async def get_snapshots(request: web.Request) -> web.Response:
     """List the manifests of the snapshots on this node, oldest first."""
     node = request.app[NODE_APP_KEY]
     return responses.build_ok_response({"node": node.config.node_id, "snapshots": node.snapshots.list_manifests()})
+
+
+@routes.post(f"/admin/{SETTINGS_ORDER}")
+@requires(Permission.SIGNED_BODY)
+async def post_report_settings(request: web.Request) -> web.Response:
+    """Respond with the settings with which this node runs (cluster/node/settings_report.py)."""
+    await read_and_verify_admin_order(request, SETTINGS_ORDER)
+    try:
+        report = build_settings_report(request.app[NODE_APP_KEY].config)
+    except (Misconfigured, SecretError, OSError) as error:
+        return responses.build_refusal_response(
+            Code.INTERNAL, f"this node cannot read its own files: {error}", help="Correct that file on the node."
+        )
+    return responses.build_ok_response(msgspec.structs.asdict(report))
 
 
 @routes.post("/admin/transfer-leadership")

@@ -27,6 +27,8 @@ from swoosh.machine import Applied, Machine
 from swoosh.regions.license import compute_outbound_deadline_ms, explain_lapsed_license, is_license_active
 from swoosh.state import ProjectRegions
 
+LICENSE_NO_END_MS = 253_370_764_800_000
+"""A license without an end is valid until this time, the first day of 9999, which every release can read and show."""
 _UNLICENSED_PHASES = ("NONE", "EXPIRED")
 _LICENSE_GRANTED_TRANSITION = "BOOT_LICENSE_GRANTED"
 
@@ -81,11 +83,10 @@ class LicenseGate:
         fact, now_ms = self._license_fact, self._now_ms
         if fact is None or is_license_active(fact, now_ms):
             return None
-        left = duration_text(int(self.get_grace_seconds_left() * 1000))
-        return (
-            explain_lapsed_license(fact, now_ms, self._grace_ms)
-            or f"there is no active license; work goes on for {left}"
-        )
+        problem = "there is no active license, so no new project starts"
+        if said(fact, LicenseFact).valid_until < LICENSE_NO_END_MS:
+            problem += f"; the others go on for {duration_text(int(self.get_grace_seconds_left() * 1000))}"
+        return explain_lapsed_license(fact, now_ms, self._grace_ms) or problem
 
     def get_grace_seconds_left(self) -> float:
         """Return the seconds until the grace period ends if the license authority sends nothing new.
@@ -105,6 +106,7 @@ class LicenseGate:
         ends = {
             "valid_until": license.valid_until // 1000,
             "grace_until": compute_outbound_deadline_ms(fact, self._grace_ms) // 1000,
+            "has_end": license.valid_until < LICENSE_NO_END_MS,
         }
         return {"id": license.license_id, "status": license.status, **ends}
 

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.chaos import programs
-from cluster.cli.init import PEER_PORT_OFFSET
+from cluster.directory.addresses import PEER_PORT_OFFSET
 
 
 def test_no_two_base_ports_lead_to_the_same_port():

@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 
 from cluster import config
-from cluster.cli import certs, keys
+from cluster.directory.files import replace_file_keeping_owner
 from cluster.security import certificates, secret_files, tls
 from cluster.security.certificates import CertificateAndKey
 from tests.cli.conftest import Operator, key_file
@@ -70,9 +70,9 @@ def test_a_write_protected_authority_renews_a_certificate_that_outlives_its_own(
     def protected(path: Path, *content: Any, **how: Any) -> None:
         if path.parent == directory:
             raise OSError(errno.EROFS, "Read-only file system")
-        keys.replace_file_keeping_owner(path, *content, **how)
+        replace_file_keeping_owner(path, *content, **how)
 
-    monkeypatch.setattr(certs, "replace_file_keeping_owner", protected)
+    monkeypatch.setattr("cluster.directory.authority.replace_file_keeping_owner", protected)
     assert swoosh("certs", "renew", home, "--authority", directory, "--days", 20_000).exit_code == 0
     config.load_config(home / "swoosh.toml").load_peer_credentials()
     assert certificates.read_expiry_time(home / "ca.crt") > certificates.read_expiry_time(directory / "ca.crt")

@@ -17,9 +17,9 @@ import pytest
 
 from cluster import config
 from cluster.cli.health_survey import ClusterHealth, ClusterHealthSurvey, fetch_health_of_endpoints
-from cluster.cli.init import PEER_PORT_OFFSET
 from cluster.cli.inspect import print_cluster_status
 from cluster.cli.serve import check_startup_requirements, replace_store_for_rejoin
+from cluster.directory.addresses import PEER_PORT_OFFSET
 from cluster.runtime import exits
 from cluster.storage.kv import RocksKeyValue
 from cluster.storage.store import INITIAL_POSITION, Store

@@ -10,7 +10,8 @@ from click.testing import CliRunner, Result
 
 from cluster import config
 from cluster.cli import certs, keys
-from cluster.cli.init import Plan, create
+from cluster.directory import node_folder
+from cluster.directory.per_node_creation import Plan, create
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security.secret_files import SecretError, SecretFileDecryptor, generate_age_identity, read_recipients_file
@@ -44,8 +45,8 @@ def test_a_new_node_has_no_unencrypted_secrets(home: Path) -> None:
 
 def test_the_offline_identity_opens_every_secret_of_every_node(home: Path) -> None:
     offline = SecretFileDecryptor(home.parent / "offline.key")
-    assert {path.name for path in keys.list_encrypted_node_files(home)} == {"node.pem.age", "node.key.age"}
-    for path in keys.list_encrypted_node_files(home):
+    assert {path.name for path in node_folder.list_encrypted_node_files(home)} == {"node.pem.age", "node.key.age"}
+    for path in node_folder.list_encrypted_node_files(home):
         assert offline.decrypt_file(path).startswith(b"-----BEGIN PRIVATE KEY")
 
 
@@ -71,7 +72,7 @@ def test_a_rotation_changes_the_recipients_and_not_the_secrets(home: Path) -> No
     assert works(home) == before
     (home / "old.key").write_bytes(old)
     (home / "old.key").chmod(0o600)
-    for path in keys.list_encrypted_node_files(home):
+    for path in node_folder.list_encrypted_node_files(home):
         with pytest.raises(SecretError):
             SecretFileDecryptor(home / "old.key").decrypt_file(path)
         SecretFileDecryptor(home.parent / "offline.key").decrypt_file(path)
@@ -162,7 +163,7 @@ def test_a_replaced_file_stays_readable_for_its_group(home: Path) -> None:
 @pytest.mark.parametrize("step", range(6))
 def test_a_node_starts_after_an_interrupted_rotation(home: Path, step: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Two secrets sealed for both, the identity, two secrets for the new one alone, the list: six writes."""
-    before, write, left = works(home), keys.replace_file_keeping_owner, step
+    before, write, left = works(home), node_folder.replace_file_keeping_owner, step
     offline = SecretFileDecryptor(home.parent / "offline.key").read_age_public_key()
 
     def broken_off(path: Path, data: bytes) -> None:
@@ -172,10 +173,10 @@ def test_a_node_starts_after_an_interrupted_rotation(home: Path, step: int, monk
         left -= 1
         write(path, data)
 
-    monkeypatch.setattr(keys, "replace_file_keeping_owner", broken_off)
+    monkeypatch.setattr(node_folder, "replace_file_keeping_owner", broken_off)
     assert swoosh_keys("rotate", home).exit_code != 0
     assert works(home) == before
-    monkeypatch.setattr(keys, "replace_file_keeping_owner", write)
+    monkeypatch.setattr(node_folder, "replace_file_keeping_owner", write)
     assert swoosh_keys("rotate", home).exit_code == 0
     assert works(home) == before
     assert read_recipients_file(home / "recipients.txt") == [

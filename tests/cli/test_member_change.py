@@ -4,10 +4,10 @@ import pytest
 from click.testing import CliRunner
 
 from cluster import config
-from cluster.cli.cluster_directory import ClusterDirectory
-from cluster.cli.init import Plan, create
 from cluster.cli.member_change import change
 from cluster.config.editing import set_toml_keys
+from cluster.directory.opening import open_directory
+from cluster.directory.per_node_creation import Plan, create
 from cluster.integrity import store_files
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
@@ -21,7 +21,7 @@ MEMBERS = {"node-1": ("old.example", 8180), "new": ("new.example", 8180)}
 @pytest.fixture
 def files(tmp_path):
     create(tmp_path / "c", Plan(1), SystemClock(), SystemEntropy())
-    return ClusterDirectory(tmp_path / "c")
+    return open_directory(tmp_path / "c")
 
 
 def test_a_new_node_shares_the_secrets_of_a_member_but_no_key(files):
@@ -60,10 +60,14 @@ def test_an_inline_table_is_not_edited_wrongly():
         ("a b", "1, 3 or 5"),
         ("a a b", "named twice"),
         ("../a=host:1", "with a name of"),
-        ("a=host:65500", "valid ports"),
         ("a", "no valid cluster.json"),
     ],
 )
 def test_wrong_arguments_are_refused_before_any_node_is_asked(tmp_path, words, said):
     result = CliRunner().invoke(change, [str(tmp_path), *words.split()])
     assert result.exit_code and said in result.output
+
+
+def test_a_new_node_needs_two_valid_ports(files):
+    result = CliRunner().invoke(change, [str(files.path), "a=host:65500"])
+    assert result.exit_code and "valid ports" in result.output

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.cli.keys import RECIPIENTS_FILE_NAME
+from cluster.directory.files import RECIPIENTS_FILE_NAME
 from cluster.security import secret_files
 from cluster.security.secret_files import write_private_file
 

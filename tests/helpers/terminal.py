@@ -26,6 +26,13 @@ def swoosh(*words: object, **settings: Any) -> Result:
     return CliRunner().invoke(main, [str(word) for word in words], **settings)
 
 
+def run_command(*words: object, code: int = 0) -> str:
+    """Run a command in this process, check its exit code, and return all that it has printed."""
+    done = swoosh(*words, catch_exceptions=False)
+    assert done.exit_code == code, done.output
+    return done.output
+
+
 async def typed(*words: object, **settings: Any) -> Result:
     """Run a command while a node answers in this loop."""
     return await asyncio.to_thread(swoosh, *words, **settings)

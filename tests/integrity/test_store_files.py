@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from cluster import config
-from cluster.cli.init import Plan, create
 from cluster.cli.serve import replace_store_for_rejoin
 from cluster.config import NodeConfig
+from cluster.directory.per_node_creation import Plan, create
 from cluster.integrity import store_files
 from cluster.raft.journal import Journal
 from cluster.runtime import exits

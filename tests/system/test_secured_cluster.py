@@ -10,7 +10,7 @@ from playwright.async_api import async_playwright, expect
 from chaos.live import find_free_port
 from chaos.live.browser import CHROMIUM, HEADLESS_SHELL, launch
 from chaos.live.outside import HAPROXY, Haproxy
-from cluster.cli.keys import replace_file_keeping_owner
+from cluster.directory.files import replace_file_keeping_owner
 from tests.docs.sections import read_section_blocks
 from tests.helpers.caller_tls import Authority
 from tests.helpers.machines import machine, until

@@ -16,9 +16,9 @@ import pytest
 
 from chaos.live import BackgroundProgram, find_free_base_port, find_free_port, swoosh
 from cluster.agents.home import ClusterMembershipFile, find_repository_home
-from cluster.cli.init import Plan, create
 from cluster.cli.local_cluster import PEOPLE, LocalServer
 from cluster.config import packaged_chart
+from cluster.directory.per_node_creation import Plan, create
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Key

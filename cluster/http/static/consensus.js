@@ -52,6 +52,7 @@ function licenseItem(license) {
   const graceMs = license.grace_until * 1000 - Date.now();
   const calls = `Calls to outside systems ${graceMs > 0 ? `stop in ${duration(graceMs)}` : "have stopped"}.`;
   if (license.status !== "active") return item("License", element("em", { class: "bad" }, license.status), calls);
+  if (license.has_end === false) return item("License", element("em", {}, "does not expire"), license.id);
   const hasEnded = license.valid_until * 1000 <= Date.now();
   const detail = `${license.id}, until ${date(license.valid_until)}${hasEnded ? `. ${calls}` : ""}`;
   return item("License", remaining("em", license.valid_until, license.is_renewed ? 0 : SOON_DAYS), detail);

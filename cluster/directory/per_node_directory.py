@@ -1,4 +1,4 @@
-"""Reads and extends, for `swoosh member change`, the cluster directory that `swoosh init` made.
+"""Reads and extends a directory in which each node has its own configuration, as per_node_creation.py makes it.
 
 A new node gets the configuration and the shared secrets of an existing member, and its own keys, certificate and store.
 The new node's directory is created atomically, so an interrupted command leaves either the whole directory or nothing.
@@ -6,26 +6,31 @@ The new node's directory is created atomically, so an interrupted command leaves
 
 from __future__ import annotations
 
-import json
 import shutil
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
-from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+
+from msgspec.structs import replace
 
 from cluster import config
-from cluster.cli.init import (
-    CERTIFICATE_LIFETIME,
-    CLOCK_SKEW_ALLOWANCE,
-    PEER_PORT_OFFSET,
-    build_cluster_summary,
-    write_node_secrets,
-)
-from cluster.cli.keys import RECIPIENTS_FILE_NAME, replace_file_keeping_owner
 from cluster.config import Address, Misconfigured, format_address
 from cluster.config.editing import set_toml_keys
+from cluster.config.file import ConfigFile
 from cluster.config.reader import read_config_file, read_toml
+from cluster.directory.addresses import MAX_PORT, build_node_row, derive_http_address, derive_peer_address
+from cluster.directory.authority import NodeCertificateFiles, load_authority
+from cluster.directory.cluster_directory import ClusterDirectory
+from cluster.directory.config_text import iter_toml_strings, replace_listen_addresses, replace_members_section
+from cluster.directory.files import (
+    CONFIG_FILE_NAME,
+    IDENTITY_FILE_NAME,
+    LICENSE_FILE_NAME,
+    OFFLINE_KEY_FILE,
+    RECIPIENTS_FILE_NAME,
+    replace_file_keeping_owner,
+)
+from cluster.directory.node_folder import write_node_keys
+from cluster.directory.platforms.platform import NodeLocation
 from cluster.integrity import store_files
 from cluster.network.node_list import NODE_LIST_FILE_NAME
 from cluster.runtime.clock import SystemClock
@@ -33,76 +38,49 @@ from cluster.runtime.durable import DRAFT_SUFFIX, sync_directory, sync_tree_to_d
 from cluster.runtime.paths import exists, is_file
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security import certificates, secret_files
-from cluster.security.certificates import CertificateAndKey
 from cluster.security.node_key import NodeKey
 from cluster.security.secret_files import SecretFileDecryptor
 from cluster.security.tls import PeerName
-from swoosh import canonical
 from swoosh import text as text_file
 from swoosh.client import Key
 from swoosh.state import MembersRegion
 
-CONFIG_FILE_NAME = "swoosh.toml"
-NEXT_AUTHORITY_FILE = "ca-next.pem"
-"""Names the file that holds the certificate and key of the new certificate authority until `swoosh certs
-replace-authority` has finished.
-"""
 _NODE_PATH_KEYS = ("key", "identity", "data", "snapshots")
 """Lists the configuration keys that say where one node keeps its own files.
 
 These keys are not copied to a new node, which uses their default values.
 """
-_LOOPBACK_HOSTS = ("127.0.0.1", "::1", "localhost")
 
 
-def raise_if_authority_is_being_replaced(directory: Path) -> None:
-    """Raise Misconfigured if the certificate authority in ``directory`` is being replaced, and so must issue no
-    more certificates.
-    """
-    if exists(directory / NEXT_AUTHORITY_FILE):
-        raise Misconfigured(
-            f"the certificate authority is being replaced; finish `swoosh certs replace-authority {directory}`"
-        )
+class PerNodeDirectory(ClusterDirectory):
+    """Manages a directory whose folders are copied to the nodes once, each with its configuration and its store."""
 
+    @property
+    def endpoints(self) -> tuple[str, ...]:
+        return tuple(self.urls.values())
 
-def derive_peer_address(http: Address) -> Address:
-    """Return the address at which other nodes reach a node that serves callers at ``http``."""
-    return http[0], http[1] + PEER_PORT_OFFSET
+    @property
+    def license_path(self) -> Path:
+        return self.path / LICENSE_FILE_NAME
 
+    def read_settings(self, node: str) -> ConfigFile:
+        return read_config_file(self.get_config_path(node), {}).file
 
-def derive_http_address(peer: Address) -> Address:
-    """Return the address at which a node serves callers, given the address ``peer`` at which the other nodes reach
-    that node.
-    """
-    return peer[0], peer[1] - PEER_PORT_OFFSET
+    def open_certificate_files(self, node: str) -> NodeCertificateFiles:
+        """This works without the node's age identity, which may exist only on the node's machine."""
+        if not self.has_node_directory(node):
+            raise Misconfigured(f"{node} is a member, but {self.path} lacks its directory; copy it here")
+        folder = self.path / node / self.read_settings(node).peer.certificates
+        recipients = secret_files.read_recipients_file(self.path / node / RECIPIENTS_FILE_NAME)
+        return NodeCertificateFiles(PeerName(node, self.cluster_id), folder, recipients)
 
-
-class ClusterDirectory:
-    """Manages the directory on the operator's machine that holds the files of all nodes of a cluster.
-
-    The methods may raise Misconfigured, SecretError and OSError.
-    """
-
-    def __init__(self, path: Path) -> None:
-        self.path = path
-        try:
-            self._summary = json.loads((path / NODE_LIST_FILE_NAME).read_bytes())
-            self.cluster_id: str = self._summary["cluster_id"]
-            self.urls: dict[str, str] = {each["id"]: self._resolve_node_url(each) for each in self._summary["nodes"]}
-        except (OSError, ValueError, LookupError, TypeError):
-            raise Misconfigured(
-                f"{path} has no valid {NODE_LIST_FILE_NAME}; name the directory that `swoosh init` made"
-            ) from None
-
-    def _resolve_node_url(self, row: Mapping[str, str]) -> str:
-        """Return the URL of the node that ``row`` of cluster.json describes.
-
-        Use https:// if the node's configuration restricts plain HTTP.
-        """
-        with suppress(Misconfigured):
-            if read_config_file(self.get_config_path(row["id"]), {}).file.http.plain_http != "anybody":
-                return row["http"].replace("http://", "https://", 1)
-        return row["http"]
+    def locate_requested_node(self, name: str, place: str | None) -> NodeLocation | None:
+        if place is None:
+            return None
+        http = config.parse_address(place) if config.is_host_and_port(place) else None
+        if not (http and http[1] > 0 and derive_peer_address(http)[1] <= MAX_PORT):
+            raise Misconfigured(f"'{name}={place}': expected NAME=HOST:PORT, where PORT and PORT + 100 are valid ports")
+        return NodeLocation(name, http, derive_peer_address(http))
 
     def get_config_path(self, node: str) -> Path:
         """Return the path of a node's configuration file."""
@@ -179,7 +157,7 @@ class ClusterDirectory:
         created. Raise Misconfigured if the directory was made for another cluster, or for an address other than
         ``http``.
         """
-        file, home = read_config_file(self.get_config_path(node), {}).file, self.path / node
+        file, home = self.read_settings(node), self.path / node
         if (file.cluster_id, file.node, self._read_members_from_config(node).get(node)) != (
             self.cluster_id,
             node,
@@ -198,15 +176,14 @@ class ClusterDirectory:
         shutil.rmtree(draft, ignore_errors=True)
         draft.mkdir(mode=0o700)
         try:
-            self._write_node_keys(draft, node, key, like)
+            authority, offline = load_authority(self.path), self._list_offline_age_recipients(like)
+            write_node_keys(draft, PeerName(node, self.cluster_id), key, authority, offline, SystemClock())
             self._copy_files_named_in_config(draft, like)
             self._create_new_node_store(draft, node, http, members)
             text = set_toml_keys(self._read_config_text(like), "", {"node": node, **dict.fromkeys(_NODE_PATH_KEYS)})
-            text = set_toml_keys(text, "http", {"listen": _format_listen_address(http)})
-            text = set_toml_keys(
-                text, "peer", {"listen": _format_listen_address(derive_peer_address(http)), "certificates": None}
-            )
-            replace_file_keeping_owner(draft / CONFIG_FILE_NAME, _replace_members_section(text, members).encode())
+            text = set_toml_keys(text, "peer", {"certificates": None})
+            text = replace_listen_addresses(text, NodeLocation(node, http, derive_peer_address(http)))
+            replace_file_keeping_owner(draft / CONFIG_FILE_NAME, replace_members_section(text, members).encode())
             sync_tree_to_disk(draft)
             draft.rename(self.path / node)
             sync_directory(self.path)
@@ -217,7 +194,7 @@ class ClusterDirectory:
         """Write the `[members]` section of a node's configuration."""
         if self._read_members_from_config(node) != members:
             replace_file_keeping_owner(
-                self.get_config_path(node), _replace_members_section(self._read_config_text(node), members).encode()
+                self.get_config_path(node), replace_members_section(self._read_config_text(node), members).encode()
             )
 
     def write_members_to_all_files(self, members: MembersRegion) -> None:
@@ -226,47 +203,24 @@ class ClusterDirectory:
         """
         for node in filter(self.has_node_directory, members.nodes):
             self.write_members_section(node, self.get_peer_addresses(node, members))
-        rows = {each["id"]: each for each in self._summary["nodes"] if each["id"] in members.nodes}
+        rows = {row.id: row for row in self.summary.nodes if row.id in members.nodes}
         for name, each in members.nodes.items():
             if name not in rows and each.host and each.port:
                 http = derive_http_address((each.host, each.port))
-                [row] = build_cluster_summary(self.cluster_id, {name: (http, derive_peer_address(http))})["nodes"]
-                rows[name] = row | {"http": self.build_node_url(http)}
-        self._summary["nodes"] = [rows[name] for name in sorted(rows)]
-        self.urls = {name: self._resolve_node_url(rows[name]) for name in sorted(rows)}
-        replace_file_keeping_owner(self.path / NODE_LIST_FILE_NAME, canonical.encode(self._summary))
+                row = build_node_row(NodeLocation(name, http, (each.host, each.port)), f"{name}/{CONFIG_FILE_NAME}")
+                rows[name] = replace(row, http=self.build_node_url(http))
+        self.summary = replace(self.summary, nodes=tuple(rows[name] for name in sorted(rows)))
+        replace_file_keeping_owner(self.path / NODE_LIST_FILE_NAME, self.summary.encode())
 
     def _read_config_text(self, node: str) -> str:
         return text_file.decode_text_file(self.get_config_path(node).read_bytes())
 
     def _read_members_from_config(self, node: str) -> dict[str, Address]:
-        return {
-            name: config.parse_address(text)
-            for name, text in read_config_file(self.get_config_path(node), {}).file.members.items()
-        }
+        return {name: config.parse_address(text) for name, text in self.read_settings(node).members.items()}
 
     def _create_secret_decryptor(self, node: str) -> SecretFileDecryptor:
-        own = self.path / node / "age.key"
-        return SecretFileDecryptor(own if exists(own) else self.path / "offline.key")
-
-    def _write_node_keys(self, home: Path, node: str, key: Key, like: str) -> None:
-        trusted = self.path / certificates.AUTHORITY
-        raise_if_authority_is_being_replaced(self.path)
-        if not exists(self.path / "ca.key"):
-            raise Misconfigured(f"a new node needs a certificate; put the authority's ca.key back into {self.path}")
-        issuer = CertificateAndKey(trusted.read_bytes(), (self.path / "ca.key").read_bytes())
-        now = datetime.fromtimestamp(SystemClock().wall_us() // 1_000_000, UTC)
-        until = min(now + CERTIFICATE_LIFETIME, certificates.get_latest_expiry(issuer.certificate))
-        if until <= now:
-            raise Misconfigured(f"{trusted} has expired; `swoosh certs renew` extends it")
-        name = PeerName(node, self.cluster_id)
-        made = certificates.issue_node_certificate(issuer, name, not_before=now - CLOCK_SKEW_ALLOWANCE, not_after=until)
-        certificates.write_node_certificates(home, issuer.certificate, made)
-        write_node_secrets(
-            home,
-            self._list_offline_age_recipients(like),
-            {config.TLS_KEY_FILE_NAME: made.key, "node.pem.age": key.pem()},
-        )
+        own = self.path / node / IDENTITY_FILE_NAME
+        return SecretFileDecryptor(own if exists(own) else self.path / OFFLINE_KEY_FILE)
 
     def _list_offline_age_recipients(self, like: str) -> list[str]:
         """List the age recipients that may decrypt a new node's secrets, besides the new node itself.
@@ -319,22 +273,13 @@ class ClusterDirectory:
         """Yield the key and the resolved path of every string value in the configuration of ``node``, since any
         string could name a file that nodes share. Skip the keys for the node's own files.
         """
-        for key, text in _iter_toml_strings(read_toml(self.get_config_path(node))):
+        for key, text in iter_toml_strings(read_toml(self.get_config_path(node))):
             if key not in _NODE_PATH_KEYS:
                 yield key, self.path / node / text
 
     def _is_in_node_directory(self, node: str, path: Path) -> bool:
         home = self.path / node
         return path.is_relative_to(home) and ".." not in path.relative_to(home).parts and _is_file(path)
-
-
-def _iter_toml_strings(table: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, str]]:
-    for name, value in table.items():
-        for each in value if isinstance(value, list) else [value]:
-            if isinstance(each, dict):
-                yield from _iter_toml_strings(each, f"{prefix}{name}.")
-            elif isinstance(each, str):
-                yield prefix + name, each
 
 
 def _is_file(path: Path) -> bool:
@@ -346,14 +291,3 @@ def _is_file(path: Path) -> bool:
 
 def _is_encrypted_secret_file(path: Path) -> bool:
     return path.suffix == ".age" or (_is_file(path) and secret_files.is_encrypted_file(path))
-
-
-def _format_listen_address(address: Address) -> str:
-    return format_address(address if address[0] in _LOOPBACK_HOSTS else ("", address[1]))
-
-
-def _replace_members_section(text: str, members: Mapping[str, Address]) -> str:
-    without = set_toml_keys(text, "members", dict.fromkeys(text_file.parse_toml(text)["members"]))
-    return set_toml_keys(
-        without, "members", {name: format_address(members[name]) for name in sorted(members, reverse=True)}
-    )

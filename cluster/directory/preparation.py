@@ -1,0 +1,117 @@
+"""Writes what a platform needs to run the cluster of a directory, once checks.py has accepted the directory."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from shlex import quote
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.config import Misconfigured
+from cluster.directory.checks import check_directory, list_host_names
+from cluster.directory.files import BACKUP_FOLDER, CONFIG_FOLDER, HELPER_FOLDER, replace_file_keeping_owner
+from cluster.directory.platform_directory import APPLY_FILE, NODE_FILE_NAMES, PlatformDirectory
+from cluster.directory.platforms.platform import (
+    APPLY_SCRIPT,
+    GENERATED_FOLDER,
+    REVISION_SCRIPT,
+    ClusterDescription,
+    FileSet,
+    NodeDescription,
+)
+from cluster.directory.revisions import record_revision
+from cluster.directory.summary import Conversion
+from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists, is_dir, is_file
+from swoosh import canonical
+from swoosh.client import Key, pins
+from swoosh.hashing import compute_raw_sha256
+
+_APPLY_TEXT = f"""\
+#!/bin/sh
+# Checks this directory, and brings the cluster up to date with it. It is safe to repeat.
+# `swoosh prepare` writes this file and {GENERATED_FOLDER}/, so do not edit them.
+set -eu
+CDPATH='' cd -- "$(dirname -- "$0")"
+swoosh prepare "$PWD"
+applied=$(sh {GENERATED_FOLDER}/{REVISION_SCRIPT} "$@")
+swoosh prepare "$PWD" --applied "$applied"
+exec sh {GENERATED_FOLDER}/{APPLY_SCRIPT} "$@"
+"""
+
+
+class Preparation(NamedTuple):
+    """Holds the description that the platform has got, and warnings for the operator."""
+
+    cluster: ClusterDescription
+    warnings: list[str]
+
+
+def prepare_directory(directory: PlatformDirectory, clock: Clock) -> Preparation:
+    """Check ``directory``, and write its script ``apply`` and the platform's input."""
+    if directory.summary.conversion is Conversion.BEGUN:
+        raise Misconfigured(
+            f"the conversion of {directory.path} is not finished; run `swoosh convert {quote(str(directory.path))} "
+            f"--for {directory.summary.platform}` again"
+        )
+    checked, path = check_directory(directory, clock), directory.path.absolute()
+    config = _describe_files(path / CONFIG_FOLDER, checked.files)
+    helper, backup = _describe_job_files(path / HELPER_FOLDER), _describe_job_files(path / BACKUP_FOLDER)
+    nodes = tuple(NodeDescription(node, _describe_files(path / node.name, NODE_FILE_NAMES)) for node in directory.nodes)
+    settings = _describe_files(path, [directory.platform.settings_file])
+    digests = [each.digest for each in (config, helper, backup, settings, *(node.secrets for node in nodes))]
+    machines = [node.machine for node in directory.nodes]
+    certificate, endpoint = directory.read_caller_certificate(), directory.compute_endpoint()
+    cluster = ClusterDescription(
+        directory=path,
+        cluster_id=directory.cluster_id,
+        revision=record_revision(directory, compute_raw_sha256(canonical.encode([digests, machines])).hex()),
+        nodes=nodes,
+        config=config,
+        helper=helper,
+        backup=backup,
+        settings=checked.config.file,
+        tls_names=list_host_names(certificate) if certificate else (),
+        tls_pin=pins.extract_pin(endpoint),
+        is_restored=directory.summary.origin is not None and not directory.is_converted,
+    )
+    _update_folder(path / GENERATED_FOLDER, directory.platform.render_files(cluster))
+    replace_file_keeping_owner(path / APPLY_FILE, _APPLY_TEXT.encode(), mode=0o755)
+    if endpoint != directory.summary.endpoint:
+        directory.commit(replace(directory.summary, endpoint=endpoint), {})
+    folders = [each for job in (helper, backup) for each in sorted(job.folder.iterdir()) if is_dir(each)]
+    left_out = (f"{each} is left out; only the files directly in {each.parent} are applied" for each in folders)
+    return Preparation(cluster, [*checked.warnings, *left_out])
+
+
+def _describe_files(folder: Path, names: Iterable[str]) -> FileSet:
+    digests = {name: compute_raw_sha256((folder / name).read_bytes()).hex() for name in sorted(names)}
+    return FileSet(folder, digests, compute_raw_sha256(canonical.encode(digests)).hex())
+
+
+def _describe_job_files(folder: Path) -> FileSet:
+    """Describe the folder of the helper or of the backups, which must have a key of the same name."""
+    if not exists(key := folder / f"{folder.name}.pem"):
+        raise Misconfigured(f"{key} is missing; put it back, or use `swoosh keys new` and `swoosh identity add`")
+    Key.load(key)
+    return _describe_files(folder, (path.name for path in folder.iterdir() if is_file(path)))
+
+
+def _update_folder(folder: Path, files: Mapping[str, bytes]) -> None:
+    """Make ``folder`` hold exactly ``files``. Unchanged ones stay, since a container may have mounted them."""
+    wanted = {folder / name: content for name, content in files.items()}
+    parents = {parent for path in wanted for parent in path.parents}
+    for path in sorted(folder.rglob("*"), reverse=True):
+        if is_dir(path):
+            if path not in parents:
+                shutil.rmtree(path)
+        elif path not in wanted or path.read_bytes() != wanted[path]:
+            path.unlink()
+    for path, content in wanted.items():
+        if not exists(path):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(content)
+            path.chmod(0o644)
