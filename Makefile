@@ -74,7 +74,7 @@ test-all: $(STAMP) ## Run all checks and test suites, the long simulations and t
 	@$(BIN)/python .ci/steps.py $(if $(FAILED),--failed) \
 	  $(foreach target,test-tools check check-js test-system test-extended test-ecosystems test-agents acceptance sim,'make $(target)') \
 	  $(foreach version,3.11 3.12 3.13 3.14,'.ci/as-new-user $(version) test') \
-	  'make sim-mutants' 'make compare-rules OPTIONS=--seeds=30' \
+	  'make sim-mutants' 'make sim-bootstraps SEEDS=30' 'make compare-rules OPTIONS=--seeds=30' \
 	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants' \
 	  'make sim-operations SEEDS=30' 'make sim-operations-mutants' 'make sim-councils SEEDS=30' 'make sim-councils-mutants'
 
@@ -192,6 +192,10 @@ sim-members: $(STAMP) ## Simulate changes of members under all faults (FROM= SEE
 .PHONY: sim-members-mutants
 sim-members-mutants: $(STAMP) ## Check that the directed tests find a planted bug in each rule for changing members
 	@$(BIN)/python -m chaos.simulation --members mutants --seeds 0
+
+.PHONY: sim-bootstraps
+sim-bootstraps: $(STAMP) ## Simulate empty disks, and interrupted, repeated and replayed bootstraps (FROM= SEEDS= NODES=)
+	@$(BIN)/python -m chaos.simulation --bootstraps seeds --from $(FROM) --seeds $(SEEDS) --nodes $(NODES)
 
 .PHONY: sim-operations
 sim-operations: $(STAMP) ## Simulate wrong clocks and low disks with retention and changes of members (FROM= SEEDS= NODES=)
@@ -322,6 +326,10 @@ bench-steady: $(STAMP) ## Run ten minutes at 70 % of the peak load and show what
 .PHONY: bench-retention
 bench-retention: $(STAMP) ## Measure whether a store levels off with a retention period, and what removal costs the callers
 	@$(BIN)/python -m chaos retention
+
+.PHONY: bench-restore
+bench-restore: $(STAMP) ## Measure the nodes' memory during the restore of a backup of 500 MB (MEGABYTES=)
+	@$(BIN)/python -m chaos restore $(if $(MEGABYTES),--megabytes $(MEGABYTES))
 
 .PHONY: bench-memory
 bench-memory: $(STAMP) ## Measure a leader's memory with 3,000 closed or idle projects, compared with 300 (PROJECTS=)

@@ -32,6 +32,7 @@ from chaos.bench import (
     floods,
     memory,
     pages,
+    restore,
     retention,
     steady,
     take,
@@ -301,6 +302,8 @@ def _parser() -> argparse.ArgumentParser:
     option("--rounds", type=at_least_one, default=9)
     option = add("memory", lambda o, d: memory.conduct(o.projects, d), "do old projects take a leader's memory?")
     option("--projects", type=at_least_one, default=3_000)
+    option = add("restore", lambda o, d: restore.conduct(o.megabytes, d), "how much memory does a restore take?")
+    option("--megabytes", type=at_least_one, default=500, help="the least size of the backup")
     option = add("audit", lambda o, d: audit.conduct(o.merges, d), "how long does it take to verify a long history?")
     option("--merges", type=at_least_one, default=10_000)
     option = add(

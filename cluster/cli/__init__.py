@@ -27,6 +27,8 @@ COMMAND_GROUPS = {
         "init": "init",
         "prepare": "prepare",
         "convert": "convert",
+        "bootstrap": "bootstrap",
+        "restore": "bootstrap",
         "move": "move",
         "serve": "serve",
         "status": "inspect",
@@ -107,7 +109,7 @@ The module defines a function with the command's name, in which underscores repl
 """
 _COMMON_COMMANDS = {
     *("up", "plan", "open", "report", "take", "stop", "tasks", "task", "review", "pause", "resume", "usage"),
-    *("agent", "mcp", "invite", "join", "doctor", "dev", "init", "serve", "status", "chaos"),
+    *("agent", "mcp", "invite", "join", "doctor", "dev", "init", "bootstrap", "serve", "status", "chaos"),
     *("projects", "explain", "audit"),
 }
 """Names the commands that `swoosh --help` lists, together with the commands of plugins.
