@@ -1523,6 +1523,16 @@ cluster:
       unseen: true
       effect: accept_time_gaps
       why: An admin confirms that time has really passed while no leader ran. It then counts toward the age of records.
+    BACKUP_FINISHED:
+      region: settings
+      from: [OPEN]
+      to: OPEN
+      by: [admin, backup]
+      inputs: BackupReport
+      unseen: true
+      logged: [index]
+      effect: record_backup
+      why: Reports that a backup is stored and verified. The cluster's status and its alert count the backup's age from here.
     MEMBER_REJOINED:
       region: members
       from: [OPEN]

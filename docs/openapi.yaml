@@ -3079,6 +3079,27 @@ components:
           additionalProperties: false
         suspended: {type: [string, "null"], description: "The reason, while this node stores entries and votes but decides no proposals"}
         caller_certificate_until: {type: [integer, "null"], description: "When the certificate for callers expires, in seconds since 1970; null without TLS"}
+        license_until: {type: [integer, "null"], description: "When the license ends, in seconds since 1970; null if it has no end, or an authority renews it"}
+        backup:
+          type: object
+          description: "The cluster's last backup that was stored and verified (BACKUP_FINISHED)"
+          required: [state, age_s]
+          properties:
+            state: {enum: [finished, never, unknown], description: "Unknown before statechart 9"}
+            age_s: {type: integer, description: "Its age in seconds. With `never`, the cluster's age. With `unknown`, the time since this node started or sent a backup"}
+          additionalProperties: false
+        near_limits:
+          type: array
+          description: "The limits that never free up, and of which at least 80% is used"
+          items:
+            type: object
+            required: [name, used, limit, signer]
+            properties:
+              name: {type: string, description: "`identities` or `projects_per_signer`"}
+              used: {type: integer}
+              limit: {type: integer}
+              signer: {type: [string, "null"], description: "Who has created these projects; null unless the caller may read all projects"}
+            additionalProperties: false
         settings_compared:
           type: object
           description: "The connected members that have compared their settings with this node's, each with the settings that differ, including those for TLS and host names"
@@ -5988,6 +6009,23 @@ components:
         "transition": {"type": "string", "enum": ["TIME_GAPS_ACCEPTED"]}
         "inputs": {"$ref": "#/components/schemas/TimeGapsAcceptedInputs"}
 
+    BackupFinishedInputs:
+      description: "Names a backup that is stored and verified."
+      type: "object"
+      required: ["index"]
+      properties:
+        "index": {"type": "integer", "minimum": 0, "maximum": 9007199254740991, "description": "The log index of the backup's state, as `swoosh snapshot inspect` shows it."}
+      additionalProperties: false
+      examples: [{"index": 5120}]
+
+    BackupFinishedStep:
+      description: "Reports that a backup is stored and verified. The cluster's status and its alert count the backup's age from here. It is signed by the role admin or backup. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BACKUP_FINISHED"]}
+        "inputs": {"$ref": "#/components/schemas/BackupFinishedInputs"}
+
     MemberRejoinedInputs:
       description: "Names a node that has lost its store, and its new store."
       type: "object"
@@ -6318,6 +6356,7 @@ components:
         - {"$ref": "#/components/schemas/SettingSetStep"}
         - {"$ref": "#/components/schemas/ClusterRetentionSetStep"}
         - {"$ref": "#/components/schemas/TimeGapsAcceptedStep"}
+        - {"$ref": "#/components/schemas/BackupFinishedStep"}
         - {"$ref": "#/components/schemas/MemberRejoinedStep"}
         - {"$ref": "#/components/schemas/MemberChangeBegunStep"}
         - {"$ref": "#/components/schemas/MemberChangeCancelledStep"}
@@ -7327,6 +7366,15 @@ components:
         "Phase": {"type": "string", "description": "The region's current phase, in upper case. docs/reference/statechart.md#regions lists the phases.", "enum": ["OPEN"]}
         "Values": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/FeatureFlagState"}, "description": "The flags that were ever set, by name. FLAG_SET sets `route.council`, `route.ingestion`, `route.execution` and `bypass`, and CLOCK_ACCEPTED sets `clocks`."}
 
+    FinishedBackupState:
+      description: "Describes a backup that was stored and verified."
+      type: "object"
+      required: ["ClusterId", "Index", "FinishedMs"]
+      properties:
+        "ClusterId": {"type": "string", "description": "The id of the cluster that was backed up. After a restore, it is the earlier cluster's until the next backup."}
+        "Index": {"type": "integer", "description": "The log index of the backup's state."}
+        "FinishedMs": {"type": "integer", "description": "When the backup was reported, in ms since 1970."}
+
     SettingsState:
       description: "Holds the cluster's settings that differ from their defaults."
       type: "object"
@@ -7336,6 +7384,7 @@ components:
         "Values": {"type": "object", "additionalProperties": true, "description": "The values by the setting's name (docs/reference/settings.md). A missing setting has its default."}
         "Retention": {"$ref": "#/components/schemas/RetentionPolicyState", "description": "The policy for projects that have none of their own, from CLUSTER_RETENTION_SET. Missing means forever."}
         "AcceptedGaps": {"type": "array", "items": {"type": "array", "items": {"type": "integer"}}, "description": "Recent spans of time that no leader has observed, each as `[start, end]` in ms since 1970, or missing. Admins have accepted them with TIME_GAPS_ACCEPTED, so they count toward the age of records."}
+        "LastBackup": {"$ref": "#/components/schemas/FinishedBackupState", "description": "The backup of the latest BACKUP_FINISHED. Missing before the first."}
 
     ClusterMemberState:
       description: "Describes a voting node of the cluster."

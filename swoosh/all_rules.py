@@ -5,6 +5,7 @@ The package ``regions`` does not do that itself, because clients import single c
 
 # ruff: noqa: F401
 
+import swoosh.regions.backups
 import swoosh.regions.board.adding
 import swoosh.regions.board.attempts
 import swoosh.regions.board.briefs

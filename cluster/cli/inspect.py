@@ -34,6 +34,7 @@ from cluster.cli.project_status import (
     summarize_wait_reasons,
 )
 from cluster.cli.queries import iter_project_rows, resolve_log_position
+from cluster.cli.reminders import iter_reminder_lines
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
@@ -65,7 +66,8 @@ STATUS_COLUMNS = (
 def status(connection: CommandConnection, watch: bool) -> None:
     """Show each node with its problems and its disk, and how many more nodes may fail.
 
-    It also lists the projects that are on hold or degraded, or wait for a person, with the command to run.
+    It also shows the age of the last backup, and what will expire or run out. It lists the projects that are on hold or
+    degraded, or wait for a person, with the command to run.
 
     Exit 2 without a majority, 3 if nodes disagree, 4 if no node answers.
     """
@@ -137,6 +139,8 @@ def print_cluster_status(found: ClusterHealthSurvey, *, as_json: bool = False) -
     if found.overall_health is ClusterHealth.UNREACHABLE:
         click.echo("leader: unknown, because no member responds")
         return
+    for line in iter_reminder_lines(found.reports.values()):
+        click.echo(line)
     click.echo(f"leader: {found.leader or 'no leader'}")
     click.echo(f"fault tolerance: {found.fault_tolerance}")
     click.echo(f"agree: {agreement or 'no node has verified its state yet'}")

@@ -33,6 +33,7 @@ from cluster.cli.project_options import create_key_option
 from cluster.network.node_list import TARGET_NODE_HEADER
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists, is_dir, is_file
+from cluster.runtime.process import unwind_on_sigterm
 from cluster.storage import backup
 from cluster.storage.backup import BackupContents
 from cluster.storage.snapshots import MANIFEST_FILE_NAME, MIN_INTERVAL_SECONDS, read_manifest
@@ -46,6 +47,8 @@ from swoosh.client.transport import (
 )
 from swoosh.errors import CorruptDataError
 from swoosh.outcome import Code
+from swoosh.proposal import CLUSTER
+from swoosh.regions.backups import BACKUP_FINISHED
 
 POLL_INTERVAL_SECONDS = 0.5
 SNAPSHOT_TIMEOUT_SECONDS = 10 * MIN_INTERVAL_SECONDS
@@ -85,12 +88,15 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
     directory, the backup in it is named after the cluster and the log index. A FILE that ends with / is a directory,
     and is created if it is missing.
 
+    The backup is verified, and then reported to the cluster, so that `swoosh status` shows its age.
+
     It is taken now, or once the minimum interval since the last one has passed; --timeout does not limit that.
     """
     if file is None:
         if keep:
             raise click.UsageError("--keep needs a directory for the backups, such as backups/")
-        listing = run_async_command(_request_snapshot(connection, key, wait=wait))
+        report = run_async_command(_choose_snapshot_node(connection))
+        listing = run_async_command(_request_snapshot(connection, key, report, wait=wait))
         _print_snapshot_listings(connection, listing, [listing])
         return
     place = Path(file)
@@ -99,11 +105,18 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
             place.mkdir(mode=0o700, parents=True, exist_ok=True)
     if keep and not is_dir(place):
         raise click.UsageError(f"--keep needs a directory, and {file} is none. To create it, write {file}/")
-    written = run_async_command(_save_backup(connection, key, place))
+    if is_file(place):
+        exit_with_error(f"{file} exists, and is not overwritten; choose another name")
+    report = run_async_command(_choose_snapshot_node(connection))
+    with unwind_on_sigterm():
+        written = run_async_command(_save_backup(connection, key, report, place))
     contents = backup.read_backup_table_of_contents(written)
+    if not report["missing"]:  # otherwise its data may be of any age
+        run_async_command(_report_finished_backup(connection, key, contents))
     if keep:
-        for old in backup.prune_backups(place, contents.cluster_id, keep):
-            print_message(f"removed {old}")
+        with exit_on_storage_error():
+            for old in backup.prune_backups(place, contents.cluster_id, keep):
+                print_message(f"removed {old}")
     print_json(contents) if connection.is_json_output else _print_backup(written, contents)
 
 
@@ -137,14 +150,15 @@ async def _repeat_until_node_is_reached(send: Callable[[], Awaitable[object]], s
             return
 
 
-async def _request_snapshot(connection: CommandConnection, key: Key, *, wait: bool = True) -> SnapshotListing:
-    """Ask a node behind the first endpoint to take a snapshot, and return that node's list of snapshots.
+async def _request_snapshot(
+    connection: CommandConnection, key: Key, report: HealthReport, *, wait: bool = True
+) -> SnapshotListing:
+    """Ask the node of ``report`` to take a snapshot, and return that node's list of snapshots.
 
     With ``wait``, return only once the new snapshot is complete.
     """
     endpoint, clock = connection.endpoints[0], SystemClock()
     deadline = clock.monotonic() + max(SNAPSHOT_TIMEOUT_SECONDS, connection.timeout)
-    report = await _choose_snapshot_node(connection)
     connection = connection.to_node(node := report["node"], endpoint)
     wanted = report["consensus"]["last_applied"]
     async with connection.create_client(key) as client:
@@ -162,16 +176,15 @@ async def _request_snapshot(connection: CommandConnection, key: Key, *, wait: bo
         await clock.sleep(POLL_INTERVAL_SECONDS)
 
 
-async def _save_backup(connection: CommandConnection, key: Key, file: Path) -> Path:
+async def _save_backup(connection: CommandConnection, key: Key, report: HealthReport, file: Path) -> Path:
     """Request a snapshot, and stream it to a file. Return the file's path."""
-    if is_file(file):
-        exit_with_error(f"{file} exists, and is not overwritten; choose another name")
     async with connection.create_client(key) as client:
-        listing = await _request_snapshot(connection, key)
+        listing = await _request_snapshot(connection, key, report)
         if is_dir(file):
-            cluster_id = (await client.health())["cluster_id"]
-            file = backup.build_backup_path(file, cluster_id, listing["snapshots"][-1]["lastAppliedIndex"])
+            file = backup.build_backup_path(file, report["cluster_id"], listing["snapshots"][-1]["lastAppliedIndex"])
             if exists(file):
+                with exit_on_storage_error():
+                    backup.verify_backup(file)
                 print_message("Nothing has changed since the last backup.")
                 return file
         url, node = connection.endpoints[0].rstrip("/") + "/admin/backup", listing["node"]
@@ -181,6 +194,22 @@ async def _save_backup(connection: CommandConnection, key: Key, file: Path) -> P
 
         await _repeat_until_node_is_reached(download, connection.timeout)
     return file
+
+
+async def _report_finished_backup(connection: CommandConnection, key: Key, contents: BackupContents) -> None:
+    """Tell the cluster about a backup. If that fails, only warn: the backup is good, and may be urgently needed."""
+    inputs = {"index": contents.offer.manifest.last_applied_index}
+    async with connection.create_client(key) as client:
+        try:
+            outcome = await client.propose(BACKUP_FINISHED, project=CLUSTER, inputs=inputs, on_stale="resubmit")
+        except answers.Unavailable as error:
+            problem = str(error)
+        else:
+            is_older_chart = isinstance(outcome, answers.Refused) and outcome.code == Code.UNKNOWN_TRANSITION
+            if isinstance(outcome, answers.Accepted) or is_older_chart:
+                return
+            problem = str(outcome)
+    print_message(f"The backup is complete, but `swoosh status` may not show it: {problem}")
 
 
 async def download_backup(url: str, node: str, order: bytes, file: Path) -> None:

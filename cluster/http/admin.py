@@ -204,7 +204,7 @@ async def _stream_backup_archive(
     try:
         async for piece in backup.stream_backup_archive(contents, read):
             await stream.write(piece)
-        node.donor.backed_up_at = node.clock.monotonic()
+        node.reminders.on_backup_sent()
     except OSError:
         if request.transport is not None:
             request.transport.abort()  # the length shows the caller that the archive is cut

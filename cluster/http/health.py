@@ -129,6 +129,9 @@ async def get_health(request: web.Request) -> web.Response:
             "readers": describe_who_may_read(node),
             "certificate_until": None if node.certificate is None else node.certificate.expires_at,
             "caller_certificate_until": get_caller_certificate_expiry(node),
+            "license_until": _get_license_expiry(node),
+            "backup": node.reminders.describe_last_backup(),
+            "near_limits": node.reminders.list_near_limits(with_signers=scope.is_all),
         }
     )
 
@@ -143,6 +146,12 @@ def get_caller_certificate_expiry(node: Node) -> int | None:
     Return None if the node serves clients without TLS.
     """
     return None if node.caller_certificate is None else node.caller_certificate.expires_at
+
+
+def _get_license_expiry(node: Node) -> int | None:
+    """Return when the license ends, in seconds since 1970, or None if nobody has to renew it by hand."""
+    license = node.license.describe_license()
+    return license["valid_until"] if license and license["has_end"] and not node.config.file.kaching.url else None
 
 
 def describe_who_may_read(node: Node) -> dict[str, Literal["anybody", "token", "nobody"]]:
@@ -263,7 +272,10 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
         ),
         caller_certificate_seconds_left=_compute_seconds_until_expiry(node, get_caller_certificate_expiry(node)),
         log_writes_dropped=logs.get_dropped_write_count(),
-        backup_age_s=node.clock.monotonic() - node.donor.backed_up_at,
+        backup_age_s=node.reminders.describe_last_backup().age_s,
+        limits_used={each.name: each.ratio for each in node.reminders.list_limit_usage()},
+        is_license_active=node.license.is_active(),
+        license_seconds_left=_compute_seconds_until_expiry(node, _get_license_expiry(node)),
         snapshot_check_running_s=node.snapshots.seconds_in_current_check,
         is_cleanup_pending=node.cleanup.progress.is_pending,
         providers_well={provider.name: provider.problem is None for provider in node.providers}

@@ -41,6 +41,7 @@ from cluster.node.peer_checks import PeerConnectivityChecker
 from cluster.node.plugin import NodePlugin
 from cluster.node.reader import ReadBarrier
 from cluster.node.refusal_log import RefusalLog
+from cluster.node.reminders import Reminders
 from cluster.node.shared_settings import JoiningSettingsComparer
 from cluster.node.signing_key import find_signing_key_problem
 from cluster.node.submitter import ProposalSubmitter
@@ -154,6 +155,7 @@ class Node:
         self.signer = NodeSigner(machine, clock, parts.key, scanner=scanner, projects=self.projects)
 
         quota = self._quota = ProjectQuota(chart, store.iterate_first_records(), config.file.projects_per_signer)
+        self.reminders = Reminders(machine, quota, clock, genesis.created_ms)
         self._genesis, self._members = genesis, machine.registry.cluster.members
         self.addresses = PeerAddressBook(config) if parts.addresses is None else parts.addresses
         self.installer = create_snapshot_installer(config, (), parts.place, parts.peers, clock)

@@ -14,14 +14,23 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from typing import NamedTuple
 
 import msgspec
 
 from cluster.storage.store import FirstRecordSummary
+from swoosh.catalog import SharedRegistry
 from swoosh.chart import Chart
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.machine import Applied, StateOverlay
 from swoosh.wal import WalRecord
+
+
+class ProjectCreator(NamedTuple):
+    """Says how many projects somebody has created."""
+
+    name: str
+    projects: int
 
 
 class ProjectQuota:
@@ -54,6 +63,14 @@ class ProjectQuota:
         """Return the creator of each project that was created in the ``trial`` state."""
         first_records = [step.record for step in trial.steps if step.record.seq == 1]
         return self.list_project_creators(first_records) if first_records else []
+
+    def find_top_creator(self, registry: SharedRegistry) -> ProjectCreator | None:
+        """Return who is nearest to the limit. Nodes have no limit, and revoked keys create nothing more."""
+        for signer, count in self._created.most_common():
+            identity = registry.cluster.identities.entries.get(signer)
+            if identity is None or not (identity.revoked or "node" in identity.roles):
+                return ProjectCreator(signer if identity is None else identity.name, count)
+        return None
 
     def explain_exceeded_quota(self, trial: StateOverlay, in_flight: Counter[str]) -> str | None:
         """Return a message if the projects created in the ``trial`` state would exceed a signer's limit of projects.

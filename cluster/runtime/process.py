@@ -11,7 +11,7 @@ import resource
 import signal
 import sys
 from collections.abc import Awaitable, Coroutine, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Any
 
 from cluster.runtime import system
@@ -114,6 +114,16 @@ def catch_stop_signals() -> Awaitable[object]:
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, received.set)
     return loop.create_task(received.wait())
+
+
+@contextmanager
+def unwind_on_sigterm() -> Iterator[None]:
+    """Let SIGTERM raise SystemExit during the block, so that its cleanup runs. Only the main thread gets signals."""
+    with ExitStack() as stack:
+        with suppress(ValueError):
+            usual = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+            stack.callback(signal.signal, signal.SIGTERM, usual)
+        yield
 
 
 async def run_until_stop_signal(work: Coroutine[Any, Any, None]) -> None:

@@ -62,8 +62,6 @@ class SnapshotServer:
     def __init__(self, node: str, shelf: SnapshotSource, clock: Clock) -> None:
         self._node, self._shelf, self._clock = node, shelf, clock
         self._loan: SnapshotDownload | None = None
-        self.backed_up_at = clock.monotonic()
-        """When a backup was last read to its end, or when the node started."""
 
     @property
     def active_download(self) -> SnapshotDownload | None:

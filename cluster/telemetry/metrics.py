@@ -99,6 +99,9 @@ class Gauges(NamedTuple):
     caller_certificate_seconds_left: float | None = None
     log_writes_dropped: int = 0
     backup_age_s: float = 0.0
+    limits_used: Mapping[str, float] = {}
+    is_license_active: bool = False
+    license_seconds_left: float | None = None
     snapshot_check_running_s: float = 0.0
     is_cleanup_pending: bool = False
     is_project_cache_too_small: bool = False
@@ -367,17 +370,11 @@ def _build_node_metrics(now: Gauges) -> Iterator[Metric]:
     yield _build_counter_family(
         "swoosh_log_writes_dropped", "Failed writes of log messages", (), {(): now.log_writes_dropped}
     )
-    yield gauge("swoosh_backup_age_seconds", "Time since this node's last backup, or its start", now.backup_age_s)
+    yield from _build_reminder_metrics(now)
     checking = "How long the current check of a snapshot has been running, or 0"
     yield gauge("swoosh_snapshot_check_running_seconds", checking, now.snapshot_check_running_s)
     pending = "1 until this node has deleted its older copies after the erasure of a project"
     yield gauge("swoosh_erasure_cleanup_pending", pending, now.is_cleanup_pending)
-    if now.certificate_seconds_left is not None:
-        until = now.certificate_seconds_left
-        yield gauge("swoosh_certificate_left_seconds", "Time until this node's certificate expires", until)
-    if now.caller_certificate_seconds_left is not None:
-        expires = "Time until the certificate expires that this node shows to callers"
-        yield gauge("swoosh_caller_certificate_left_seconds", expires, now.caller_certificate_seconds_left)
     yield gauge("swoosh_outbound_breakers_open", "Outside addresses paused after repeated failures", now.breakers_open)
     systems = sorted({*OUTSIDE_SYSTEM_NAMES, *(system for system, _ in now.outbound_calls)})
     calls = {each: now.outbound_calls.get(each, 0) for each in product(systems, OUTBOUND_CALL_RESULTS)}
@@ -390,6 +387,33 @@ def _build_node_metrics(now: Gauges) -> Iterator[Metric]:
         "swoosh_provider_seen", "Events that each integration has seen, by kind", ("provider", "what"), seen
     )
     yield from _build_outbox_metrics(now.outboxes)
+
+
+def _build_reminder_metrics(now: Gauges) -> Iterator[Metric]:
+    """Yield the metrics of backups, and of what will expire or run out. What does not expire has no series."""
+    for name, meaning, value in (
+        (
+            "swoosh_backup_age_seconds",
+            "Time since the cluster's last finished backup, or its creation",
+            now.backup_age_s,
+        ),
+        (
+            "swoosh_certificate_left_seconds",
+            "Time until this node's certificate, or its authority's, expires",
+            now.certificate_seconds_left,
+        ),
+        (
+            "swoosh_caller_certificate_left_seconds",
+            "Time until the certificate expires that this node shows to callers",
+            now.caller_certificate_seconds_left,
+        ),
+        ("swoosh_license_left_seconds", "Time until a license file that has an end expires", now.license_seconds_left),
+        ("swoosh_license_active", "1 while the license admits new projects", now.is_license_active),
+    ):
+        if value is not None:
+            yield GaugeMetricFamily(name, meaning, value=value)
+    used = "Used share of the limits on identities, and on the projects of one signer"
+    yield _build_metric_family("swoosh_limit_used_ratio", used, ("limit",), now.limits_used)
 
 
 def _build_outbox_metrics(found: Mapping[str, Mapping[str, float]]) -> Iterator[Metric]:

@@ -87,7 +87,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate that {{ $labels.instance }} shows to callers expires in {{ $value | humanizeDuration }}."
-          runbook: docs/security.md#tls-for-callers
+          runbook: docs/troubleshooting.md#a-certificate-expires
       - alert: SwooshDiskLow
         expr: swoosh_disk_free_bytes < 1073741824
         for: 1m
@@ -118,6 +118,19 @@ groups:
         annotations:
           summary: The clock of {{ $labels.instance }} differs from the cluster's.
           runbook: docs/troubleshooting.md#a-clock-is-wrong
+      - alert: SwooshLicenseExpires
+        expr: max by (job) (swoosh_license_left_seconds) < 2592000 > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The license expires in {{ $value | humanizeDuration }}.
+          runbook: docs/troubleshooting.md#the-license
+      - alert: SwooshLicenseNotActive
+        expr: max by (job) (swoosh_license_active) == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has no active license, so no new project starts.
+          runbook: docs/troubleshooting.md#the-license
       - alert: SwooshLicenseEnds
         # Fires an hour into the usual grace period of a day. With a shorter grace period (license_grace_ms), less than
         # 23 hours are left even when all is well, so the renewal must also be failing, or the time must have run out.
@@ -179,11 +192,18 @@ groups:
           summary: "The projects in use do not fit into the cache of {{ $labels.instance }}."
           runbook: docs/operations.md#memory
       - alert: SwooshBackupOld
-        expr: min by (job) (swoosh_backup_age_seconds) > 172800
+        # One night has been missed. A node that is behind knows only an earlier backup, so the minimum counts.
+        expr: min by (job) (swoosh_backup_age_seconds) > 93600
         labels: {severity: warning}
         annotations:
-          summary: The last backup is {{ $value | humanizeDuration }} old.
-          runbook: docs/recovery.md#make-backups
+          summary: No backup has finished for {{ $value | humanizeDuration }}.
+          runbook: docs/troubleshooting.md#a-backup-is-overdue
+      - alert: SwooshLimitNear
+        expr: max by (job, limit) (swoosh_limit_used_ratio) >= 0.8
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used."
+          runbook: docs/troubleshooting.md#a-limit-is-near
       - alert: SwooshRecordsNotDelivered
         expr: max by (job, sink) (swoosh_outbox_oldest_seconds) > 600
         labels: {severity: warning}

@@ -168,6 +168,7 @@ CLOCK_ACCEPTED: {until_ms: 1767621600000}
 SETTING_SET: {name: max_skew_ms, value: 1000}
 CLUSTER_RETENTION_SET: {period_ms: 7776000000}
 TIME_GAPS_ACCEPTED: {gaps: [{start_ms: 1767009600000, end_ms: 1767614400000}]}
+BACKUP_FINISHED: {index: 5120}
 MEMBER_REJOINED: {node: node-2, incarnation: "8c1f5e7a20d94b36"}
 MEMBER_CHANGE_BEGUN: {members: [node-1, node-2, node-4], adding: {node-4: {host: node-4.example.com, port: 7101, principal: *node_4}}}
 MEMBER_CHANGE_CANCELLED: {begun_at: 5120}

@@ -110,6 +110,7 @@ from swoosh.state.project import (
 from swoosh.state.registry import (
     ActiveChartRegion,
     FeatureFlag,
+    FinishedBackup,
     FlagsRegion,
     IdentitiesRegion,
     Identity,
@@ -196,6 +197,7 @@ __all__ = [
     "FeatureFlag",
     "Finding",
     "FindingKind",
+    "FinishedBackup",
     "FinishedTask",
     "FlagsRegion",
     "Following",

@@ -63,6 +63,17 @@ class FlagsRegion(StateRegion, frozen=True):
     and ``bypass``, and CLOCK_ACCEPTED sets ``clocks``."""
 
 
+class FinishedBackup(StateValue, frozen=True):
+    """Describes a backup that was stored and verified."""
+
+    cluster_id: str
+    """The id of the cluster that was backed up. After a restore, it is the earlier cluster's until the next backup."""
+    index: int
+    """The log index of the backup's state."""
+    finished_ms: int
+    """When the backup was reported, in ms since 1970."""
+
+
 class SettingsRegion(StateRegion, frozen=True):
     """Holds the cluster's settings that differ from their defaults."""
 
@@ -74,6 +85,8 @@ class SettingsRegion(StateRegion, frozen=True):
     accepted_gaps: tuple[tuple[int, int], ...] | msgspec.UnsetType = msgspec.UNSET
     """Recent spans of time that no leader has observed, each as ``[start, end]`` in ms since 1970, or missing. Admins
     have accepted them with TIME_GAPS_ACCEPTED, so they count toward the age of records."""
+    last_backup: FinishedBackup | msgspec.UnsetType = msgspec.UNSET
+    """The backup of the latest BACKUP_FINISHED. Missing before the first."""
 
 
 class ActiveChartRegion(StateRegion, frozen=True):

@@ -1,7 +1,9 @@
-"""``swoosh snapshot save``: where a backup is written."""
+"""``swoosh snapshot save``: where a backup is written, and when it counts as finished."""
 
 from __future__ import annotations
 
+import asyncio
+import sys
 from pathlib import Path
 
 import pytest
@@ -47,6 +49,51 @@ async def test_keep_without_a_directory_says_how_to_name_one(keeper: Operator) -
         done = await save(keeper, *arguments, "--keep", "14")
         assert done.exit_code == 2 and advice in done.stderr
     assert not Path("backups").exists()
+
+
+async def test_status_shows_only_a_backup_that_passed_its_check(keeper):
+    class DamagedShelf(FakeShelf):
+        async def read(self, *arguments):
+            return bytes(len(await super().read(*arguments)))
+
+    good, keeper.desk.donor = keeper.desk.donor, SnapshotServer("n1", DamagedShelf(), keeper.desk.clock)
+    done = await save(keeper, "backups/")
+    assert done.exit_code == 1 and "is damaged" in done.stderr and not list(Path("backups").iterdir())
+    assert keeper.desk.reminders.describe_last_backup().state == "never"
+
+    keeper.desk.donor = good
+    assert (await save(keeper, "backups/")).exit_code == 0
+    assert " s ago\n" in (await keeper.run("status")).stdout
+
+
+async def test_an_unchanged_backup_is_checked_again(keeper):
+    await save(keeper, "backups/")
+    [saved] = Path("backups").iterdir()
+    saved.write_bytes(saved.read_bytes()[:-4])
+    done = await save(keeper, "backups/")
+    assert done.exit_code == 1 and "truncated or damaged" in done.stderr
+
+
+@pytest.mark.system
+async def test_sigterm_leaves_no_draft(keeper):
+    has_ended = asyncio.Event()
+
+    class StalledShelf(FakeShelf):
+        async def read(self, *arguments):
+            await has_ended.wait()
+            return await super().read(*arguments)
+
+    keeper.desk.donor = SnapshotServer("n1", StalledShelf(), keeper.desk.clock)
+    words = ("snapshot", "save", "./", "--key", keeper.key, "--endpoint", keeper.url)
+    saving = await asyncio.create_subprocess_exec(Path(sys.executable).with_name("swoosh"), *words)
+    while not list(Path().iterdir()):
+        assert saving.returncode is None
+        await asyncio.sleep(0.02)
+    saving.terminate()
+    code = await saving.wait()
+    has_ended.set()
+    assert code == 143 and not list(Path().iterdir())
+    assert keeper.desk.reminders.describe_last_backup().state == "never"
 
 
 async def test_the_admins_key_is_enough_if_reads_need_a_token(keeper: Operator) -> None:

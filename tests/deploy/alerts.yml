@@ -30,7 +30,11 @@ tests:
       - {series: 'swoosh_quarantine_total{job="swoosh", instance="a"}', values: 4x200}
       - {series: 'swoosh_outbox_oldest_seconds{job="swoosh", instance="a", sink="bubble"}', values: 2x200}
       - {series: 'swoosh_backup_age_seconds{job="swoosh", instance="a"}', values: 900000x200}
-      - {series: 'swoosh_backup_age_seconds{job="swoosh", instance="b"}', values: 80000x200}
+      - {series: 'swoosh_backup_age_seconds{job="swoosh", instance="b"}', values: 90000x200}
+      - {series: 'swoosh_limit_used_ratio{job="swoosh", instance="a", limit="identities"}', values: 0.79x200}
+      - {series: 'swoosh_license_left_seconds{job="swoosh", instance="a"}', values: 2600000x200}
+      - {series: 'swoosh_license_active{job="swoosh", instance="a"}', values: 1x200}
+      - {series: 'swoosh_license_active{job="swoosh", instance="b"}', values: 0x200}
       - {series: 'swoosh_provider_ok{job="swoosh", instance="a", provider="license"}', values: 1x200}
     promql_expr_test: &none
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: []}
@@ -120,7 +124,10 @@ tests:
       - {series: 'swoosh_outbound_left_seconds{job="swoosh", instance="a"}', values: 1800x200}
       - {series: 'swoosh_quarantine_total{job="swoosh", instance="a"}', values: 0+1x200}
       - {series: 'swoosh_outbox_oldest_seconds{job="swoosh", instance="a", sink="bubble"}', values: 900x200}
-      - {series: 'swoosh_backup_age_seconds{job="swoosh", instance="a"}', values: 180000x200}
+      - {series: 'swoosh_backup_age_seconds{job="swoosh", instance="a"}', values: 94000x200}
+      - {series: 'swoosh_limit_used_ratio{job="swoosh", instance="a", limit="identities"}', values: 0.8x200}
+      - {series: 'swoosh_license_left_seconds{job="swoosh", instance="a"}', values: 2500000x200}
+      - {series: 'swoosh_license_active{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_projects_recovering{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_projects_degraded{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_provider_ok{job="swoosh", instance="a", provider="license"}', values: 0x200}
@@ -149,6 +156,9 @@ tests:
           - {labels: '{alertname="SwooshLicenseEnds"}', value: 1}
           - {labels: '{alertname="SwooshQuarantine"}', value: 1}
           - {labels: '{alertname="SwooshBackupOld"}', value: 1}
+          - {labels: '{alertname="SwooshLimitNear"}', value: 1}
+          - {labels: '{alertname="SwooshLicenseExpires"}', value: 1}
+          - {labels: '{alertname="SwooshLicenseNotActive"}', value: 1}
           - {labels: '{alertname="SwooshRecordsNotDelivered"}', value: 1}
           - {labels: '{alertname="SwooshOutsideSystem"}', value: 1}
 

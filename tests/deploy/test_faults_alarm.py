@@ -101,7 +101,7 @@ def test_neglect_alarms(tmp_path: Path) -> None:
         group.run_until(lambda: odd.node.disk.free_bytes == odd.free_bytes)
         group.run_until(lambda: any(each.problem for each in leader.node.providers))
         wanted = ("BackupOld", "RecordsNotDelivered", "OutsideSystem", "PolicyDiffers", "DiskLow")
-        assert_alerts(group.live(), tmp_path, *wanted, "LicenseEnds")
+        assert_alerts(group.live(), tmp_path, *wanted, "LicenseEnds", "LicenseNotActive")
 
 
 def append(leader: NodeHost, entries: int) -> None:
@@ -128,4 +128,13 @@ def test_nodes_that_differ_lag_and_wait_for_their_disks_alarm(tmp_path: Path) ->
         append(leader, 1)
         group.run_until(lambda: (slow.raft.disk_stall_seconds or 0.0) > 0.5)
         append(leader, 10_001)
-        assert_alerts(group.live(), tmp_path, "NodesDisagree", "NodeBehind", "DiskSlow", "NodeNotReady", "LicenseEnds")
+        assert_alerts(
+            group.live(),
+            tmp_path,
+            "NodesDisagree",
+            "NodeBehind",
+            "DiskSlow",
+            "NodeNotReady",
+            "LicenseEnds",
+            "LicenseNotActive",
+        )

@@ -25,8 +25,10 @@ from cluster.node.election_log import ElectionLog
 from cluster.node.health import ServingAbility
 from cluster.node.leader_work import LeaderBackgroundWork
 from cluster.node.refusal_log import RefusalLog
+from cluster.node.reminders import Reminders
 from cluster.proposals.admission import AdmissionChecker
 from cluster.proposals.batch_limit import ConcurrentBatchLimiter
+from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.secret_check import RequestSecretChecker
 from cluster.providers.archive import ArchiveSettings
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
@@ -156,7 +158,8 @@ class Desk:
             steps=0,
             build_status=lambda: dict(passes=0, steps=0, steps_last_pass=0, reading="", age_s=None, period_s=86_400.0),
         )
-        self.donor: Any = SimpleNamespace(active_download=None, backed_up_at=self.clock.monotonic())
+        self.donor: Any = SimpleNamespace(active_download=None)
+        self.reminders = Reminders(self.machine, ProjectQuota(CHART, (), 0), self.clock, self.genesis.created_ms)
         self.cleanup = SimpleNamespace(progress=CleanupProgress())
         self.time_observer = TimeObserver(self.machine, self.store, self.clock)
         self.installer = SimpleNamespace(progress=None)

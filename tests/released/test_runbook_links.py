@@ -43,7 +43,11 @@ LINKS_ADDED_BY_RELEASE = {
     ),
     "0.9.0": ("recovery#make-backups", "security#tls-for-callers", "security#write-a-policy"),
     "0.10.0": ("operations#memory", "operations#restart", "troubleshooting#a-link-is-broken"),
-    "0.11.0": ("councils#when-a-project-waits",),
+    "0.11.0": (
+        "councils#when-a-project-waits",
+        "troubleshooting#a-backup-is-overdue",
+        "troubleshooting#a-limit-is-near",
+    ),
 }
 """The links in each release's deploy/prometheus/alerts.yml that no earlier release had. Never remove one."""
 LINKS = [link for links in LINKS_ADDED_BY_RELEASE.values() for link in links]

@@ -1,0 +1,59 @@
+"""Formats the lines of ``swoosh status`` about the last backup, and about what will expire or run out.
+
+The reports may come from earlier releases, which lack these fields.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from datetime import UTC, datetime
+from typing import Any
+
+from swoosh.hlc import duration_text
+
+BACKUP_OVERDUE_SECONDS = 26 * 3600
+"""A nightly backup has been missed after this time. The alert SwooshBackupOld has the same threshold."""
+_EXPIRY_FIELDS = {
+    "certificate_until": "node certificates",
+    "caller_certificate_until": "certificate for callers",
+    "license_until": "license",
+}
+
+_Reports = Collection[Mapping[str, Any]]
+
+
+def iter_reminder_lines(reports: _Reports) -> Iterator[str]:
+    """Yield a line with the age of the last backup, and one with the dates of expiry, the earliest first."""
+    match _get_newest(reports, "backup"):
+        case {"state": "finished", "age_s": age}:
+            advice = "; see docs/troubleshooting.md#a-backup-is-overdue" if age > BACKUP_OVERDUE_SECONDS else ""
+            yield f"last backup: {duration_text(max(age, 1) * 1000)} ago{advice}"
+        case {"state": "never"}:
+            yield "last backup: never"
+        case {"state": "unknown"}:
+            yield "last backup: not recorded before `swoosh upgrade activate`"
+    ends = [
+        (min(times), subject)
+        for field, subject in _EXPIRY_FIELDS.items()
+        if (times := [report[field] for report in reports if report.get(field)])
+    ]
+    if ends:
+        yield "expiry: " + ", ".join(
+            f"{subject} {datetime.fromtimestamp(end, UTC):%Y-%m-%d}" for end, subject in sorted(ends)
+        )
+
+
+def iter_limit_warnings(reports: _Reports) -> Iterator[str]:
+    """Yield a warning for each limit that is nearly or fully used."""
+    for usage in _get_newest(reports, "near_limits") or ():
+        signer = f" by {usage['signer']}" if usage["signer"] else ""
+        yield (
+            f"{usage['used']:,} of {usage['limit']:,} {usage['name']} are used{signer}; "
+            "see docs/troubleshooting.md#a-limit-is-near."
+        )
+
+
+def _get_newest(reports: _Reports, field: str) -> Any:
+    """Return a field as the node reports it that has applied the most, or None if no node has the field."""
+    having = [report for report in reports if field in report]
+    return max(having, key=lambda report: report["consensus"]["last_applied"])[field] if having else None
