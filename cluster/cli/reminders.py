@@ -32,6 +32,8 @@ def iter_reminder_lines(reports: _Reports) -> Iterator[str]:
             yield "last backup: never"
         case {"state": "unknown"}:
             yield "last backup: not recorded before `swoosh upgrade activate`"
+        case _:
+            pass
     ends = [
         (min(times), subject)
         for field, subject in _EXPIRY_FIELDS.items()

@@ -1,0 +1,115 @@
+# Creates the Secrets, which Helm must not record, and installs or upgrades the chart.
+#
+# Kubernetes then restarts the pods one at a time, from the highest number down. But it never gets past a pod that is
+# not ready, and it does not notice one with a lower number. So this script replaces such pods first.
+. "$(dirname "$0")/common.sh"
+
+nodes=app.kubernetes.io/name=swoosh
+created=app.kubernetes.io/part-of=swoosh,app.kubernetes.io/managed-by=swoosh
+
+read_field() { kube get "$1" --ignore-not-found -o "jsonpath={$2}"; }
+
+# Applied on the client's side, a Secret's content would be copied into an annotation.
+create() {
+  kube create "$@" --dry-run=client -o json |
+    kube label --local -f - -o json "${created%,*}" "${created#*,}" |
+    kube apply --server-side --force-conflicts -f - >/dev/null
+}
+
+upgrade() {
+  force=$(helm upgrade --help | grep -o -e --force-conflicts | head -n 1) # since Helm 4
+  chart upgrade --install --take-ownership $force --set "cluster.updateStrategy=$1" >/dev/null
+  generation=$(read_field statefulset/swoosh .metadata.generation)
+  kube wait statefulset/swoosh --for "jsonpath={.status.observedGeneration}=$generation" --timeout 2m >/dev/null
+}
+
+# Sets `ready` and `unready` to lists of pods, and `strategy` to OnDelete if a rollout would stop one more node.
+check_readiness() {
+  states=$(kube get pods -l $nodes -o \
+    'jsonpath={range .items[*]} {.metadata.name}={.metadata.deletionTimestamp}{.status.conditions[?(@.type=="Ready")].status}{end}')
+  ready='' unready='' strategy=RollingUpdate
+  for pod in $pods; do
+    case $states in
+      *" $pod=True"*) ready="$ready $pod"; [ -z "$unready" ] || strategy=OnDelete ;;
+      *) unready="$unready $pod" ;;
+    esac
+  done
+}
+
+ask() { kube exec "$1" -- curl -sk --noproxy '*' -m 5 "$scheme://127.0.0.1:8080$2" 2>/dev/null; }
+
+# Waits until a pod has the new settings and its node responds, and says what holds it up.
+wait_until_live() {
+  deadline=$(($(date +%s) + 300)) told=''
+  until [ "$(read_field "pod/$1" .metadata.labels.controller-revision-hash)" = "$wanted" ] && ask "$1" /health/live >/dev/null; do
+    cause=$(read_field "pod/$1" '.status.conditions[?(@.type=="PodScheduled")].message}{..state.waiting.reason')
+    [ -z "$cause" ] || [ "$cause" = "$told" ] || echo "$1: $cause"
+    told=$cause
+    if [ "$cause" = CrashLoopBackOff ] && [ "$(read_field "pod/$1" .metadata.labels.controller-revision-hash)" = "$wanted" ]; then
+      kube logs "$1" | tail -n 5 >&2
+      fail "$1 does not start. Correct that, and apply again."
+    fi
+    [ "$(date +%s)" -lt $deadline ] || fail "$1 does not start; \`kubectl describe pod $1\` says why. Then apply again."
+    sleep 2
+  done
+}
+
+statefulset=$(chart template --show-only templates/nodes.yaml)
+check_readiness
+running_id=$(read_field statefulset/swoosh '.metadata.annotations.swoosh/cluster-id')
+if [ "${running_id:-$cluster_id}" != "$cluster_id" ]; then
+  [ -z "$ready" ] || fail "The cluster $running_id still runs. Stop it with \`helm uninstall swoosh\`, which keeps its" \
+    "volumes and backups, and apply again."
+  kube delete statefulset swoosh --cascade=foreground --timeout 5m
+elif [ -n "$(read_field statefulset/swoosh .metadata.name)" ]; then
+  printf '%s\n' "$statefulset" | kube replace --dry-run=server -f - >/dev/null ||
+    fail "Nothing was changed. Correct values.yaml, whose \`persistence\` must be that of the running StatefulSet. To" \
+      "change it for new volumes, first run \`kubectl delete statefulset swoosh --cascade=orphan\`."
+  if [ -z "$running_id" ]; then # it is from deploy/kubernetes, and Helm would keep the fields that the chart lacks
+    [ "$(read_field configmap/swoosh-cluster '.data.genesis\.json')" = "$(cat config/genesis.json)" ] ||
+      fail "Another cluster runs in this namespace. Run \`swoosh convert\` on its directory, or set \`namespace\` in values.yaml."
+    kube delete statefulset swoosh --cascade=orphan >/dev/null # its pods keep running
+  fi
+fi
+
+# Somebody with rights in only one namespace may not ask whether it exists.
+if [ -n "$namespace" ] && found=$(read_field "namespace/$namespace" .metadata.name 2>/dev/null) && [ -z "$found" ]; then
+  kube create namespace "$namespace"
+fi
+create configmap swoosh-revision --from-literal "revision=$revision"
+create_secrets
+upgrade $strategy
+applied_strategy=$strategy
+wanted=$(read_field statefulset/swoosh .status.updateRevision)
+outdated="$nodes,controller-revision-hash!=$wanted"
+
+if [ -n "$unready" ]; then
+  for pod in $unready; do
+    kube delete pods -l "$outdated" --field-selector "metadata.name=$pod" --wait=false >/dev/null
+  done
+  for pod in $unready; do wait_until_live "$pod"; done
+  if ! ask "$pod" /health | grep -q '"empty_disk"'; then
+    kube wait pod "$pod" --for condition=Ready --timeout 20s >/dev/null 2>&1 && kube wait pod $unready --for condition=Ready --timeout 10s >/dev/null 2>&1 || true
+  fi
+  check_readiness
+fi
+
+if [ -n "$unready" ]; then
+  for pod in $unready; do echo "$pod is not ready: $(ask "$pod" /health/ready)"; done
+  if [ -z "$(kube get pods -l "$outdated" -o name)" ]; then
+    [ $applied_strategy = RollingUpdate ] || upgrade RollingUpdate
+  elif [ $applied_strategy = RollingUpdate ]; then
+    echo "The other nodes get the change once all are ready; \`kubectl rollout status statefulset/swoosh\` waits for that."
+  else
+    fail "The other nodes do NOT have the change, since restarting one could stop the cluster. Apply again once all are ready."
+  fi
+  exit 0
+fi
+
+[ $applied_strategy = RollingUpdate ] || upgrade RollingUpdate
+for pod in $(printf '%s\n' $pods | sort -t - -k 2nr); do
+  wait_until_live "$pod"
+  kube wait pod "$pod" --for condition=Ready --timeout 10m >/dev/null || fail "$pod is not ready: $(ask "$pod" /health/ready)"
+  echo "$pod is up to date."
+done
+kube delete secrets -l $created --field-selector "$unused_secrets" >/dev/null

@@ -1,0 +1,23 @@
+{{- with .Values.fetch }}
+# Not part of the release: fetch.sh runs this pod while it copies from a volume.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: swoosh-fetch
+  labels: {{- include "swoosh.labels" "swoosh-fetch" | nindent 4 }}
+spec:
+  {{- include "swoosh.pod" $ | nindent 2 }}
+  tolerations: {{ concat $.Values.tolerations $.Values.backup.tolerations | default list | toJson }}
+  restartPolicy: Never
+  terminationGracePeriodSeconds: 1
+  containers:
+    - name: fetch
+      image: {{ include "swoosh.image" $ | quote }}
+      {{- include "swoosh.container" $ | nindent 6 }}
+      command: [sleep, "21600"]
+      volumeMounts: [{name: volume, mountPath: /volume, readOnly: true}]
+      resources: {{ toJson $.Values.backup.resources }}
+  volumes:
+    - name: volume
+      persistentVolumeClaim: {claimName: {{ .claim | default (include "swoosh.backupClaim" $) | quote }}}
+{{- end }}
