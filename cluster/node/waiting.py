@@ -74,7 +74,7 @@ class BootstrapOrder(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def list_signed_fields(self) -> dict[str, object]:
         """Return what the signature covers, with a digest in place of the data."""
         fields = {"order": self.order.value, "stores": self.stores, "signer": self.signer, "offset": self.offset}
-        return fields | {"data": compute_file_digest([self.data])}
+        return {**fields, "data": compute_file_digest([self.data])}
 
 
 class StorePhase(StrEnum):
@@ -246,6 +246,8 @@ class WaitingNode:
                 case BootstrapStep.COMMIT, StorePhase.PREPARED:
                     self._commit_store()
                     self._ordered.wake()
+                case _:
+                    pass  # the status tells the sender which step is due
         except OSError as error:
             self._phase, self._problem = StorePhase.FAILED, str(error)
         return self.status

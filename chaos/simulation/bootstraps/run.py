@@ -121,8 +121,9 @@ class BootstrapSimulation(Simulation):
                 self._faults.counts[step.do] += 1
             case _ if step.to != "leader":
                 self._faults.perform(step)
-            case _ if leader := leader_of(running):
-                self._faults.perform(replace(step, to=leader.name))
+            case _:
+                if leader := leader_of(running):
+                    self._faults.perform(replace(step, to=leader.name))
 
     def _on_delivery(self, source: str, target: str, message: dict[str, Any]) -> None:
         super()._on_delivery(source, target, message)
