@@ -290,9 +290,9 @@ add_unsupported_command(
     "Not offered; run it to see how to restore instead. ¶ A node that was restored to an earlier state would "
     "have forgotten its votes.",
     "a snapshot is never restored into a voting node: the node would forget votes and entries that it has "
-    "acknowledged, which could lead to two leaders. If one node is lost or damaged, start it with `swoosh serve "
-    "--rejoin`, and it fetches the data from the others. If a majority is lost, create a new cluster with the old "
-    "state: `swoosh init DIRECTORY --from-snapshot FILE`, or --from-store with the directory of a surviving node.",
+    "acknowledged, which could lead to two leaders. If one node is lost or damaged, start it with an empty disk or "
+    "`swoosh serve --rejoin`, and it fetches the data from the others. If a majority is lost, create a new cluster "
+    "with the old state: `swoosh restore DIRECTORY FILE`, or `swoosh init DIRECTORY --from-snapshot FILE`.",
 )
 
 

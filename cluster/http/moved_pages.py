@@ -53,7 +53,7 @@ MOVED_PAGES = {
     "retention.md": "operations.md#retention",
     "sdk.md": "clients.md",
     "statechart.md": "reference/statechart.md",
-    "swarm.md": "deploy.md#docker-swarm",
+    "swarm.md": "deploy.md#make-a-cluster",
     "taking.md": "review.md#take-the-work",
     "teams.md": "forges.md#invite-a-colleague",
     "testing.md": "figures.md#what-is-tested",

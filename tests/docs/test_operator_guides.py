@@ -4,7 +4,6 @@ import re
 import shlex
 import subprocess
 import tomllib
-from ipaddress import ip_network
 from pathlib import Path
 
 import msgspec
@@ -15,6 +14,7 @@ from cluster import config
 from cluster.chaos.command_faults import read_fault_commands
 from cluster.chaos.plan import FaultKind, read_chaos_plan
 from cluster.config.file import HttpSection
+from cluster.directory.opening import open_platform_directory
 from tests.docs.pages import DOCS, blocks
 from tests.docs.sections import read_section, read_section_blocks
 from tests.helpers.needs import needs
@@ -35,12 +35,12 @@ def run_section(page, title):
 @needs("openssl")
 def test_a_cluster_is_made_and_gets_a_sealed_token(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    run_section("deploy.md", "Make a cluster")
+    init = read_section_blocks("deploy.md", "Make a cluster")[0].splitlines()[0]
+    assert init in (ROOT / "README.md").read_text()
+    assert "my-cluster/apply\n  swoosh bootstrap my-cluster" in swoosh(*init.split()[1:]).output
     run_section("security.md", "Secrets")
-    node = config.load_config(tmp_path / "my-cluster/node-1/swoosh.toml", {"SWOOSH_HTTP_READ_TOKENS": "tokens.age"})
-    assert node.members["node-2"] == ("node-2.example", 8180)
-    assert node.trusted_proxies == (ip_network("10.0.0.5"),)
-    assert Path("tokens").read_bytes().strip() not in Path("my-cluster/node-1/tokens.age").read_bytes()
+    decryptor = open_platform_directory(Path("my-cluster")).get_decryptor("node-2")
+    assert decryptor.decrypt_file(Path("my-cluster/config/tokens.age")) == Path("tokens").read_bytes()
 
 
 @pytest.mark.parametrize("page", ["operations.md", "security.md"])

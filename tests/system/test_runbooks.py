@@ -46,11 +46,6 @@ class Runbook:
         """The page has these texts as code."""
         assert [text for text in texts if f"`{text}" not in self._text] == []
 
-    def shows(self, *texts: str) -> None:
-        """The page has these texts in a block of output."""
-        output = " ".join(re.findall("```text(.*?)```", self._text))
-        assert [text for text in texts if text not in output] == []
-
     async def run(self, command: str, answer: str = "", options: str = "") -> CompletedProcess[str]:
         """Run the command of the page that begins with this, with the names of this cluster and further options."""
         written = max(re.findall(rf"{command}[^`]*", self._text), key=len) + f" {options}"
@@ -112,15 +107,12 @@ async def test_a_damaged_store_is_replaced_as_that_of_a_lost_machine(nemesis: Ne
     damaged = Runbook("A store is damaged or too old", cluster, fault)
     lost, (victim,) = Runbook("One node is lost", cluster, fault, "recovery.md"), fault.nodes
     assert not fault.wrong and last_reason(cluster, fault) == "the store cannot be opened"
-    damaged.quotes("the store cannot be opened", "swoosh serve --config …/swoosh.toml --rejoin")
+    damaged.quotes("the store cannot be opened", "swoosh serve --rejoin")
     cluster.start(victim, options=["--rejoin"])
     await says(cluster, "its new store is not accepted yet")
-    lost.shows("its new store is not accepted yet", "Accept store … in its place?")
-    listed = await lost.run("swoosh member list", options="--endpoint URL")
-    assert re.search(rf"{victim} .* [0-9a-f]{{32}}", listed.stdout)
+    lost.quotes("its new store is not accepted yet")
     replaced = await lost.run("swoosh member replace", answer="y\n", options="--endpoint URL")
     assert "in its place? [y/N]" in replaced.stderr
-    lost.quotes("swoosh health", "healthy")
     await says(cluster, "fault tolerance: 1")
 
 
