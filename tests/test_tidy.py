@@ -140,6 +140,7 @@ PLACES = (
             "swoosh/chart.py",
             "cluster/agents/plans/front_matter.py",
             "cluster/chaos/plan.py",
+            "cluster/directory/platforms/yaml_files.py",
             "cluster/agents/policy/startup/suggested_checks.py",
         ),
         advice="let chart.py read it; only other tools' files and chaos plans have readers of their own",

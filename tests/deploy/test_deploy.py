@@ -185,7 +185,7 @@ def test_the_image_keeps_the_contract_of_v1(path: Path) -> None:
     ignored = (ROOT / ".dockerignore").read_text().splitlines()
     for line in re.findall(r"^COPY (?!--from)(.+) \S+$", text, re.MULTILINE):
         for source in line.split():
-            assert any(source.startswith(kept.removeprefix("!")) for kept in ignored if kept.startswith("!")), source
+            assert any(f"!{source}".startswith(kept) or kept.startswith(f"!{source}/") for kept in ignored), source
 
 
 # --- compose ----------------------------------------------------------------------------------------------------------

@@ -1,0 +1,101 @@
+"""Runs a cluster on one machine, with Docker Compose.
+
+Compose's own secrets are either bind mounts that keep the user's ownership, or need a writable root file system. So
+each bundle of files becomes a volume, which only its recipients mount, read-only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from cluster.config.values import Address, Misconfigured
+from cluster.directory.platforms import docker
+from cluster.directory.platforms.balancer import render_balancer
+from cluster.directory.platforms.docker import Definition, DockerSettings, Service, ServiceKind
+from cluster.directory.platforms.platform import (
+    HTTP_PORT,
+    ClusterDescription,
+    NewDeployment,
+    NodeLocation,
+    Platform,
+    PlatformName,
+)
+from cluster.directory.platforms.yaml_files import read_settings, render_yaml
+
+SUBNET = "10.231.1.0/24"
+
+
+class Compose(Platform):
+    """Writes a Compose file, whose services have the same names as those in deploy/compose/compose.yaml."""
+
+    settings_file = docker.SETTINGS_FILE
+
+    def locate_node(self, name: str, machine: str | None) -> NodeLocation:
+        if machine is not None:
+            raise Misconfigured(f"Compose runs all nodes on one machine. Leave out {machine}, or use --for swarm.")
+        return docker.locate_container(name, None)
+
+    def list_trusted_proxies(self, deployment: NewDeployment) -> tuple[str, ...]:
+        return (SUBNET,)
+
+    def render_settings(self, deployment: NewDeployment) -> str:
+        return docker.render_common_settings(deployment, host="127.0.0.1", subnet=SUBNET, released_disks=".")
+
+    def find_endpoint(self, directory: Path, nodes: Sequence[NodeLocation]) -> Address:
+        settings = read_settings(directory / self.settings_file, DockerSettings)
+        return settings.host, settings.port
+
+    def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
+        settings = read_settings(cluster.directory / self.settings_file, DockerSettings)
+        nodes = {each.location.name: (_build_alias(each.location), each.location.http[1]) for each in cluster.nodes}
+        balancer, files = render_balancer(cluster, nodes, HTTP_PORT)
+        services = [
+            replace(each, name=each.node.peer[0]) if each.node else each
+            for each in docker.define_services(cluster, settings, balancer)
+        ]
+        definitions = {each.name: _define_service(each, settings) for each in services}
+        disks = docker.list_data_volumes(services)
+        bundles = {f"{settings.name}_{bundle.name}": bundle for each in services for bundle in each.bundles.values()}
+        networks: Definition = {"nodes": {"internal": True, "ipam": {"config": [{"subnet": settings.subnet}]}}}
+        preparations: list[Sequence[str]] = []
+        if settings.network:
+            networks["clients"] = {"external": True, "name": settings.network}
+            preparations.append(("require_network", settings.network))
+        preparations += [("create_disk", name) for name in disks]
+        preparations += [("fill_volume", name, bundle.build_pack_command()) for name, bundle in bundles.items()]
+        volumes = {name: {"external": True} for name in (*disks, *bundles)}  # even `down --volumes` keeps these
+        files["compose.yaml"] = render_yaml(
+            {"name": settings.name, "services": definitions, "networks": networks, "volumes": volumes}
+        )
+        return files | docker.render_scripts(
+            PlatformName.COMPOSE, cluster, settings, services, definitions, preparations
+        )
+
+
+def _build_alias(node: NodeLocation) -> str:
+    """Return the name by which the load balancer reaches a node, from an address that the node trusts."""
+    return f"{node.name}.nodes"
+
+
+def _define_service(service: Service, settings: DockerSettings) -> Definition:
+    networks: Definition = {"default": {}, "clients": {}} if settings.network else {"default": {}}
+    own: Definition = {
+        "networks": networks,
+        "volumes": [
+            {"type": "volume", "source": f"{settings.name}_{bundle.name}", "target": path, "read_only": True}
+            for path, bundle in service.bundles.items()
+        ],
+        "restart": "unless-stopped",
+        "security_opt": ["no-new-privileges:true"],
+    }
+    if service.node:
+        networks["nodes"] = {"aliases": [_build_alias(service.node)]}
+    elif service.kind is ServiceKind.BALANCER:
+        networks["nodes"] = {}
+        own["stop_grace_period"] = "1s"  # nothing listens on the port meanwhile
+    return docker.finish_definition(service, settings, own)
+
+
+PLATFORM = Compose()

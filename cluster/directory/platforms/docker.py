@@ -1,0 +1,268 @@
+"""Defines the services and scripts that Compose and Swarm have in common.
+
+The two differ in how files reach a container, in their networks, and in placement. The order of restarts is in
+deploy/apply/apply.sh.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Annotated, Any
+
+import msgspec
+
+from cluster.config.values import Misconfigured, format_address
+from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url
+from cluster.directory.platforms.bundles import Bundle, bundle_file_set, compute_short_digest
+from cluster.directory.platforms.platform import (
+    APPLY_SCRIPT,
+    HTTP_PORT,
+    PEER_PORT,
+    REVISION_SCRIPT,
+    ClusterDescription,
+    NewDeployment,
+    NodeDescription,
+    NodeLocation,
+    PlatformName,
+    build_node_variables,
+    find_deploy_path,
+)
+from cluster.directory.platforms.yaml_files import GENERATED_NOTICE, quote_yaml
+
+SETTINGS_FILE = "docker.yaml"
+BALANCER_SERVICE = "swoosh"
+DIGEST_LABEL = "swoosh.digest"
+CONFIG_PATH, SECRETS_PATH, DATA_PATH = "/etc/swoosh", "/run/secrets", "/app/data"
+
+Definition = dict[str, Any]
+"""Holds a part of a Compose file."""
+Port = Annotated[int, msgspec.Meta(ge=1, le=65_535)]
+Disk = Annotated[str, msgspec.Meta(pattern=r"^(\w[\w.-]+|\.?/[^:$]+)$")]
+"""Is the name of a volume, or the path of a folder."""
+
+
+class ServiceKind(StrEnum):
+    """Lists the parts of a cluster."""
+
+    NODE = "node"
+    BALANCER = "balancer"
+    HELPER = "helper"
+    BACKUP = "backup"
+
+
+class DockerSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """Holds the user's settings file, whose comments explain the keys."""
+
+    image: Annotated[str, msgspec.Meta(pattern=r"^\w[\w.:/@-]*$")]
+    name: Annotated[str, msgspec.Meta(pattern=r"^[a-z0-9][a-z0-9_-]{0,19}$")] = "swoosh"
+    host: str = "127.0.0.1"
+    port: Port = PUBLIC_PORT
+    network: str | None = None
+    subnet: str
+    disks: dict[str, Disk] = {}
+    helper_options: tuple[str, ...] = ()
+    overrides: dict[ServiceKind, Definition] = {}
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    """Describes a service, as far as Compose and Swarm agree."""
+
+    name: str
+    kind: ServiceKind
+    definition: Definition
+    bundles: Mapping[str, Bundle]
+    """Maps folders in the container to their files."""
+    node: NodeLocation | None = None
+
+
+def locate_container(name: str, machine: str | None) -> NodeLocation:
+    """Return a node's addresses in Docker's network, where `node-1` is `swoosh-1`."""
+    host = f"swoosh-{name.removeprefix('node-')}"
+    return NodeLocation(name, (host, HTTP_PORT), (host, PEER_PORT), machine)
+
+
+def render_common_settings(deployment: NewDeployment, *, host: str, subnet: str, released_disks: str) -> str:
+    """Return the keys of ``DockerSettings``. The folders of a converted cluster's nodes are in ``released_disks``."""
+    disks = {node.name: f"{released_disks}/{node.name}" for node in deployment.nodes if deployment.is_converted}
+    return f"""\
+# How Docker runs this cluster. After a change, run ./apply.
+
+# Give each release a tag of its own, since apply restarts a service only if its settings have changed.
+image: {quote_yaml(deployment.image or "swoosh:latest")}
+
+# The names of all containers, volumes and networks begin with this. Choose it before the first apply.
+name: swoosh
+
+# Your commands reach the load balancer at this address. Docker publishes the port on every interface.
+host: {quote_yaml(host)}
+port: {PUBLIC_PORT}
+
+# An existing network, such as chorus_net. Its containers can call http://swoosh:8080, and the nodes can call them.
+network: null
+
+# The network between the load balancer and the nodes. It must match http.trusted_proxies in config/swoosh.toml.
+subnet: {subnet}
+
+# Each node, the helper and the backups get a volume. Here you can name one of your own, or a folder that belongs to
+# user 10001, as in {{backup: my-nfs-volume, node-1: /mnt/swoosh}}. For a restore, remove the nodes from this list.
+disks: {quote_yaml(disks)}
+
+# Options of `swoosh helper`. The files in helper/ are in /run/secrets, and those like .gitconfig also in its home.
+helper_options: []
+
+# Keys of a Compose file for the node, balancer, helper or backup, as in {{helper: {{image: my-image-with-tools}}}}.
+overrides: {{}}
+"""
+
+
+def check_service_names(cluster: ClusterDescription, key: str, names: Iterable[str]) -> None:
+    """Raise ``Misconfigured`` unless each of ``names`` is a node, the helper or the backup."""
+    known = [*(node.location.name for node in cluster.nodes), ServiceKind.HELPER, ServiceKind.BACKUP]
+    if unknown := sorted(set(names) - set(known)):
+        raise Misconfigured(f"{SETTINGS_FILE}: {key}: correct or remove {unknown[0]}; expected {', '.join(known)}")
+
+
+def define_services(cluster: ClusterDescription, settings: DockerSettings, balancer: Bundle) -> list[Service]:
+    """Define the nodes, the load balancer, the helper and the backups."""
+    check_service_names(cluster, "disks", settings.disks)
+    return [
+        *(_define_node(cluster, settings, node) for node in cluster.nodes),
+        _define_balancer(cluster, settings, balancer),
+        _define_client(cluster, settings, ServiceKind.HELPER, settings.helper_options),
+        _define_client(cluster, settings, ServiceKind.BACKUP, (f"{DATA_PATH}/{cluster.cluster_id}",)),
+    ]
+
+
+def _define_node(cluster: ClusterDescription, settings: DockerSettings, node: NodeDescription) -> Service:
+    location = node.location
+    listen = {"SWOOSH_LISTEN_ADDR": f":{location.http[1]}", "SWOOSH_PEER_LISTEN": f":{location.peer[1]}"}
+    # The volume's name has the cluster's id, so a restored cluster gets new volumes, and the old ones stay.
+    disk = settings.disks.get(location.name, f"{settings.name}_{location.name}_{cluster.cluster_id}")
+    definition = {
+        "command": ["serve", "--config", f"{CONFIG_PATH}/swoosh.toml"],
+        "environment": build_node_variables(location.name, secrets=SECRETS_PATH, data=DATA_PATH) | listen,
+        "volumes": [_mount_disk(cluster, disk)],
+        "healthcheck": _define_health_check(cluster, location.http[1], "--fail"),
+    }
+    bundles = {
+        CONFIG_PATH: bundle_file_set(cluster, cluster.config),
+        SECRETS_PATH: bundle_file_set(cluster, node.secrets),
+    }
+    return Service(location.name, ServiceKind.NODE, definition, bundles, location)
+
+
+def _define_balancer(cluster: ClusterDescription, settings: DockerSettings, bundle: Bundle) -> Service:
+    definition = {
+        "entrypoint": ["haproxy", "-W", "-db"],
+        "command": ["-f", f"{CONFIG_PATH}/haproxy.cfg"],
+        "ports": [{"target": HTTP_PORT, "published": settings.port}],
+        "volumes": [{"type": "tmpfs", "target": DATA_PATH}],  # or each container would leave an unnamed volume behind
+        "healthcheck": _define_health_check(cluster, HTTP_PORT),  # a restart does not help while the nodes are down
+        "stop_signal": "SIGUSR1",  # HAProxy then finishes its open requests
+    }
+    return Service(BALANCER_SERVICE, ServiceKind.BALANCER, definition, {CONFIG_PATH: bundle})
+
+
+def _define_client(
+    cluster: ClusterDescription, settings: DockerSettings, kind: ServiceKind, arguments: Sequence[str]
+) -> Service:
+    """Define the helper or the backup, each of which runs the script of its name."""
+    script = find_deploy_path(f"apply/{kind}.sh").read_text()
+    url = build_balancer_url(cluster, (BALANCER_SERVICE, HTTP_PORT))
+    definition = {
+        "entrypoint": ["sh", "-c"],
+        "command": [word.replace("$", "$$") for word in (script, kind, *arguments)],
+        "environment": {"SWOOSH_ENDPOINTS": url, "HOME": DATA_PATH, "TMPDIR": DATA_PATH},
+        "volumes": [_mount_disk(cluster, settings.disks.get(kind, f"{settings.name}_{kind}"))],
+        "healthcheck": {"disable": True},  # the image's check is for a node
+        "init": True,
+    }
+    keys = cluster.helper if kind is ServiceKind.HELPER else cluster.backup
+    return Service(kind.value, kind, definition, {SECRETS_PATH: bundle_file_set(cluster, keys)})
+
+
+def _mount_disk(cluster: ClusterDescription, disk: str) -> Definition:
+    if "/" in disk:
+        return {"type": "bind", "source": str(cluster.directory / disk), "target": DATA_PATH}
+    return {"type": "volume", "source": disk, "target": DATA_PATH}
+
+
+def _define_health_check(cluster: ClusterDescription, port: int, *options: str) -> Definition:
+    """Define a check of liveness.
+
+    Swarm publishes a container's name only after a check has passed. So the check runs often, and must not ask for
+    readiness, for which the nodes need each other's names.
+    """
+    url = f"{'https' if cluster.has_tls else 'http'}://127.0.0.1:{port}/health/live"
+    test = ["CMD", "curl", "--silent", "--insecure", "--noproxy", "*", *options, url]
+    return {"test": test, "interval": "2s", "timeout": "10s", "retries": 30, "start_period": "10m"}
+
+
+def finish_definition(service: Service, settings: DockerSettings, own: Definition) -> Definition:
+    """Add the platform's ``own`` keys and the user's to a service, and label it with the digest of the result."""
+    definition = {"image": settings.image, "read_only": True, "cap_drop": ["ALL"], "stop_grace_period": "30s"}
+    for more in (service.definition, own, settings.overrides.get(service.kind, {})):
+        definition = _merge_definitions(definition, more)
+    return _merge_definitions(
+        definition, {"labels": {DIGEST_LABEL: compute_short_digest((definition, settings.network))}}
+    )
+
+
+def _merge_definitions(base: Definition, more: Definition) -> Definition:
+    """Merge mappings. Lists of mounts and constraints are joined, and other values are replaced."""
+    merged = base | more
+    for key in base.keys() & more.keys():
+        if isinstance(base[key], dict) != isinstance(more[key], dict):
+            raise Misconfigured(
+                f"{SETTINGS_FILE}: overrides: write {key} as generated/ has it, such as {{NAME: VALUE}}"
+            )
+        if isinstance(base[key], dict):
+            merged[key] = _merge_definitions(base[key], more[key])
+        elif key in ("volumes", "constraints"):
+            merged[key] = [*base[key], *more[key]]
+    return merged
+
+
+def list_data_volumes(services: Iterable[Service]) -> list[str]:
+    """List the names of the volumes in which ``services`` keep their data."""
+    return [mount["source"] for each in services for mount in each.definition["volumes"] if mount["type"] == "volume"]
+
+
+def render_scripts(
+    platform: PlatformName,
+    cluster: ClusterDescription,
+    settings: DockerSettings,
+    services: Sequence[Service],
+    definitions: Mapping[str, Definition],
+    preparations: Iterable[Sequence[str]],
+) -> dict[str, bytes]:
+    """Return the scripts, and `cluster.sh`, which tells them about the cluster.
+
+    ``preparations`` are calls of the platform's shell functions, which run before any service changes.
+    """
+    nodes = {each.name: each.node for each in services if each.node}
+    variables = {
+        "name": settings.name,
+        "image": settings.image,
+        "cluster_id": cluster.cluster_id,
+        "revision": cluster.revision,
+        "backups": definitions[ServiceKind.BACKUP]["volumes"][0]["source"],
+        "nodes": " ".join(nodes),
+        "members": " ".join(f"{service}={node.name}" for service, node in nodes.items()),
+        "addresses": " ".join(f"{node.name}={format_address(node.http)}" for node in nodes.values()),
+        "digests": " ".join(f"{name}={each['labels'][DIGEST_LABEL]}" for name, each in definitions.items()),
+    }
+    lines = [
+        *(f"{name}={shlex.quote(value)}" for name, value in variables.items()),
+        "\nprepare_platform() {",
+        *dict.fromkeys(f"    {shlex.join(call)}" for call in preparations),
+        "}\n",
+    ]
+    scripts = {name: name for name in (APPLY_SCRIPT, REVISION_SCRIPT, "fetch-backup.sh", "probe.py")}
+    scripts["platform.sh"] = f"{platform}.sh"
+    files = {name: find_deploy_path(f"apply/{source}").read_bytes() for name, source in scripts.items()}
+    return files | {"cluster.sh": (GENERATED_NOTICE + "\n".join(lines)).encode()}

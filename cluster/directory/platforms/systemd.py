@@ -1,0 +1,264 @@
+"""Runs a cluster under systemd, with the playbook in deploy/ansible.
+
+The playbook installs the units of deploy/systemd. This module gives each a drop-in that names its release and its
+files, and lists them in a second inventory beside the user's.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from importlib.metadata import distribution
+from pathlib import Path
+from typing import Annotated, Any
+
+import msgspec
+
+from cluster.config.values import Address, Misconfigured, format_address, is_host_and_port, parse_address
+from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url, is_ip_address, render_balancer
+from cluster.directory.platforms.bundles import Bundle, bundle_file_set, compute_short_digest
+from cluster.directory.platforms.platform import (
+    HTTP_PORT,
+    PEER_PORT,
+    ClusterDescription,
+    NewDeployment,
+    NodeDescription,
+    NodeLocation,
+    Platform,
+    build_node_variables,
+    find_deploy_path,
+    read_deploy_folder,
+)
+from cluster.directory.platforms.wheel import pack_wheel, render_constraints
+from cluster.directory.platforms.yaml_files import quote_yaml, read_settings, render_yaml
+
+FILES_PATH, RELEASES_PATH = "/etc/swoosh/files", "/opt/swoosh/releases"
+_PEER_OFFSET = PEER_PORT - HTTP_PORT
+
+
+class SystemdSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Holds the variable `swoosh` of the user's inventory, whose comments explain the keys."""
+
+    host: str
+    balancers: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
+    helpers: tuple[str, ...]
+    backups: tuple[str, ...]
+    port: Annotated[int, msgspec.Meta(ge=1, le=65_535)] = PUBLIC_PORT
+    helper_options: tuple[str, ...] = ()
+    disks: dict[str, Annotated[str, msgspec.Meta(pattern=r"^/[\w./-]+$")]] = {}
+    wheel: str | None = None
+
+
+class _Variables(msgspec.Struct):
+    swoosh: SystemdSettings
+
+
+class _Group(msgspec.Struct):
+    vars: _Variables
+
+
+class _Inventory(msgspec.Struct):
+    all: _Group
+
+
+@dataclass(frozen=True, slots=True)
+class _Service:
+    """Describes a service on one machine."""
+
+    name: str
+    machine: str
+    lines: Sequence[str]
+    """These form the section [Service] of its drop-in."""
+    bundles: Mapping[Bundle, str]
+    """Maps its files to the group that may read them. systemd itself hands over those of `root`, as credentials."""
+    node: str | None = None
+
+
+class Systemd(Platform):
+    """Writes the playbook and its input."""
+
+    settings_file = "inventory.yaml"
+
+    def locate_node(self, name: str, machine: str | None) -> NodeLocation:
+        if machine is None:
+            raise Misconfigured(f"{name} needs a machine: use --at HOST for each node, or {name}=HOST for a new member")
+        text = machine if re.fullmatch(r"(\[.*\]|[^:]*):.*", machine) else f"{machine}:{HTTP_PORT}"
+        if not is_host_and_port(text) or not 0 < parse_address(text)[1] < 65_536 - _PEER_OFFSET:
+            raise Misconfigured(f"{machine}: expected HOST or HOST:PORT. The node also uses PORT + {_PEER_OFFSET}.")
+        host, port = parse_address(text)
+        return NodeLocation(name, (host, port), (host, port + _PEER_OFFSET), host)
+
+    def list_trusted_proxies(self, deployment: NewDeployment) -> tuple[str, ...]:
+        return tuple(filter(is_ip_address, _list_machines(deployment)))
+
+    def render_settings(self, deployment: NewDeployment) -> str:
+        if deployment.image:
+            raise Misconfigured("systemd needs no image, since apply installs this SWOOSH. Leave out --image.")
+        machines = _list_machines(deployment)
+        disks = {node.name: f"/var/lib/swoosh/{node.name}" for node in deployment.nodes if deployment.is_converted}
+        return f"""\
+# Ansible's inventory for this cluster. After a change, run ./apply, which takes the options of ansible-playbook.
+# The nodes' machines are added by themselves. Variables such as ansible_user work as usual.
+all:
+  vars:
+    swoosh:
+      # These machines run HAProxy. Their IP addresses belong in http.trusted_proxies of config/swoosh.toml.
+      balancers: {quote_yaml(machines)}
+      port: {PUBLIC_PORT}
+      # Your commands call this host. Best is a name in DNS with the addresses of all load balancers.
+      host: {quote_yaml(machines[0])}
+
+      # These run the helper, and thus the projects' checks. The files in helper/ are in its folder %d, and those like
+      # .gitconfig also in its home.
+      helpers: {quote_yaml(machines[-1:])}
+      helper_options: [--sandbox, strict]
+
+      # These keep nightly backups in /var/lib/swoosh-backup. Best is a machine that has no node.
+      backups: {quote_yaml(machines[-1:])}
+
+      # A node's data is in /var/lib/swoosh/CLUSTER_ID/NODE, unless you name a folder that belongs to the user swoosh,
+      # as in {{node-1: /mnt/swoosh}}. For a restore, empty this list.
+      disks: {quote_yaml(disks)}
+
+      # The machines get the release of SWOOSH that runs apply, unless you name the file of a wheel.
+      wheel: null
+"""
+
+    def find_endpoint(self, directory: Path, nodes: Sequence[NodeLocation]) -> Address:
+        settings = read_settings(directory / self.settings_file, _Inventory).all.vars.swoosh
+        return settings.host, settings.port
+
+    def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
+        settings = read_settings(cluster.directory / self.settings_file, _Inventory).all.vars.swoosh
+        addresses = {node.location.name: node.location.http for node in cluster.nodes}
+        if unknown := sorted(settings.disks.keys() - addresses.keys()):
+            raise Misconfigured(f"{self.settings_file}: disks: correct or remove {unknown[0]}, which is no node")
+        balancer, files = render_balancer(cluster, addresses, settings.port)
+        wheel, release_files = _read_release(cluster.directory, settings)
+        release = f"{RELEASES_PATH}/{compute_short_digest(release_files.get(f'release/{wheel}'))}"
+        services = list(_define_services(cluster, settings, balancer, f"{release}/bin/swoosh"))
+        variables = {
+            "cluster_revision": cluster.revision,
+            "cluster_id": cluster.cluster_id,
+            "cluster_addresses": [f"{name}={format_address(address)}" for name, address in addresses.items()],
+            "cluster_wheel": wheel,
+            "cluster_release": release,
+            "cluster_warnings": list(_list_warnings(cluster, settings)),
+            "cluster_services": [_describe_service(each) for each in services],
+        }
+        machines = dict.fromkeys(each.machine for each in services)
+        groups = {"cluster_machines": {"hosts": machines}, "previous_machines": None}
+        return {
+            **files,
+            **release_files,
+            **read_deploy_folder("ansible", into="."),
+            **read_deploy_folder("systemd", into="units"),
+            **{f"drop-ins/{each.name}.conf": "\n".join(["[Service]", *each.lines, ""]).encode() for each in services},
+            "probe.py": find_deploy_path("apply/probe.py").read_bytes(),
+            "inventory.yaml": render_yaml({"all": {"vars": variables, "children": groups}}),
+        }
+
+
+def _list_machines(deployment: NewDeployment) -> list[str]:
+    return list(dict.fromkeys(node.http[0] for node in deployment.nodes))
+
+
+def _read_release(directory: Path, settings: SystemdSettings) -> tuple[str | None, dict[str, bytes]]:
+    """Return the wheel's name, and the files from which pip installs. Without a wheel, the playbook asks for one."""
+    if settings.wheel:
+        path = directory / settings.wheel
+        try:
+            return path.name, {f"release/{path.name}": path.read_bytes(), "release/constraints.txt": b""}
+        except OSError as error:
+            raise Misconfigured(f"{Systemd.settings_file}: wheel: {path}: {error.strerror}") from None
+    installed = distribution("swoosh")
+    if (wheel := pack_wheel(installed)) is None:
+        return None, {}
+    name, content = wheel
+    return name, {f"release/{name}": content, "release/constraints.txt": render_constraints(installed)}
+
+
+def _list_warnings(cluster: ClusterDescription, settings: SystemdSettings) -> Iterator[str]:
+    if set(settings.backups) <= {node.location.http[0] for node in cluster.nodes}:
+        yield f"No machine without a node keeps backups. Name one in {Systemd.settings_file}."
+    if not cluster.settings.http.trusted_proxies:
+        yield "All callers share one rate limit, until http.trusted_proxies has the load balancers' IP addresses."
+
+
+def _define_services(
+    cluster: ClusterDescription, settings: SystemdSettings, balancer: Bundle, program: str
+) -> Iterator[_Service]:
+    for node in cluster.nodes:
+        yield _define_node(cluster, settings, node, program)
+    for machine in settings.balancers:
+        yield _Service("swoosh-balancer", machine, [f"Environment=FILES={_locate(balancer)}"], {balancer: "haproxy"})
+
+    urls = " ".join(build_balancer_url(cluster, (machine, settings.port)) for machine in settings.balancers)
+    endpoints = ["EnvironmentFile=", f'Environment="SWOOSH_ENDPOINTS={urls}"']
+    keys, options = bundle_file_set(cluster, cluster.helper), map(quote_yaml, settings.helper_options)
+    lines = [*_render_start(" ".join([program, "helper --key %d/helper.pem", *options]), keys), *endpoints]
+    lines += [
+        f'ExecStartPre=+install -o swoosh-helper -g swoosh-helper -m 600 "{_locate(keys)}/{file}" %S/swoosh-helper/'
+        for file in keys.files
+        if file.startswith(".")
+    ]
+    for machine in settings.helpers:
+        yield _Service("swoosh-helper", machine, lines, {keys: "root"})
+
+    keys = bundle_file_set(cluster, cluster.backup)
+    command = f"{program} snapshot save %S/swoosh-backup/{cluster.cluster_id}/ --keep 14 --key %d/backup.pem"
+    lines = [*_render_start(command, keys), *endpoints, "Restart=on-failure", "RestartSec=5min"]
+    for machine in settings.backups:
+        yield _Service("swoosh-backup", machine, lines, {keys: "root"})
+
+
+def _define_node(
+    cluster: ClusterDescription, settings: SystemdSettings, node: NodeDescription, program: str
+) -> _Service:
+    name, (machine, port) = node.location.name, node.location.http
+    config, keys = bundle_file_set(cluster, cluster.config), bundle_file_set(cluster, node.secrets)
+    folder = f"swoosh/{cluster.cluster_id}/{name}"  # so a restored cluster gets new folders, and the old ones stay
+    variables = build_node_variables(name, secrets="%d", data=settings.disks.get(name, f"%S/{folder}"))
+    for variable, listen, own in (
+        ("SWOOSH_HTTP_LISTEN", cluster.settings.http.listen, port),
+        ("SWOOSH_PEER_LISTEN", cluster.settings.peer.listen, node.location.peer[1]),
+    ):
+        variables[variable] = format_address((parse_address(listen)[0], own))
+    lines = [
+        *_render_start(f"{program} serve --config {_locate(config)}/swoosh.toml", keys),
+        *(f"Environment={variable}={value}" for variable, value in variables.items()),
+        *(() if name in settings.disks else ("StateDirectory=", f"StateDirectory=swoosh {folder}")),
+    ]
+    return _Service(f"swoosh@{name}", machine, lines, {config: "swoosh", keys: "root"}, name)
+
+
+def _locate(bundle: Bundle) -> str:
+    return f"{FILES_PATH}/{bundle.name}"
+
+
+def _render_start(command: str, keys: Bundle) -> list[str]:
+    """Return the lines that replace a unit's command and credentials."""
+    credentials = (f"LoadCredential={file}:{_locate(keys)}/{file}" for file in keys.files)
+    return ["ExecStart=", f"ExecStart={command}", "LoadCredential=", *credentials]
+
+
+def _describe_service(service: _Service) -> dict[str, Any]:
+    """Describe a service for the playbook."""
+    kind = service.name.removesuffix(service.node or "")
+    units = {path: text for path, text in read_deploy_folder("systemd", into=".").items() if Path(path).stem == kind}
+    return {
+        "name": service.name,
+        "machine": service.machine,
+        "node": service.node,
+        "unit": f"{service.name}.{'timer' if f'{kind}.timer' in units else 'service'}",
+        "unit_files": list(units),
+        "digest": compute_short_digest((service.lines, units)),
+        "bundles": [
+            {"path": _locate(bundle), "group": group, "pack": bundle.build_pack_command()}
+            for bundle, group in service.bundles.items()
+        ],
+    }
+
+
+PLATFORM = Systemd()

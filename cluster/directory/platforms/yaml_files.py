@@ -1,0 +1,36 @@
+"""Reads the user's settings for a platform, and writes the input of the platform's tools."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+import yaml
+
+from cluster.config.values import Misconfigured
+from swoosh.text import describe_read_error
+
+GENERATED_NOTICE = "# `swoosh prepare` writes this file anew each time. Do not edit it.\n"
+
+SettingsT = TypeVar("SettingsT")
+
+
+def read_settings(path: Path, kind: type[SettingsT]) -> SettingsT:
+    """Read the YAML file at ``path``. Raise ``Misconfigured`` unless it has the form ``kind``."""
+    try:
+        return msgspec.convert(yaml.SafeLoader(path.read_bytes()).get_single_data(), kind)
+    except OSError as error:
+        raise Misconfigured(f"{path}: {describe_read_error(error)}") from None
+    except (yaml.YAMLError, msgspec.ValidationError) as error:
+        raise Misconfigured(f"{path}: {error}") from None
+
+
+def quote_yaml(value: object) -> str:
+    """Write a value on one line, so that YAML reads it back unchanged."""
+    return msgspec.json.format(msgspec.json.encode(value), indent=0).decode()
+
+
+def render_yaml(document: object) -> bytes:
+    """Write a generated file, without anchors."""
+    return (GENERATED_NOTICE + yaml.safe_dump(msgspec.to_builtins(document), sort_keys=False, width=120)).encode()

@@ -1,0 +1,28 @@
+# Brings a SWOOSH cluster under systemd up to date. `swoosh prepare` copies this into a cluster's directory, with its
+# variables, and `apply` runs it. It never begins a cluster, accepts a store or deletes data.
+
+- name: Install the release and the files, beside those in use
+  hosts: cluster_machines
+  become: true
+  gather_facts: false
+  tasks:
+    - ansible.builtin.import_tasks: tasks/install.yaml
+
+# One machine's tasks do all restarts. So they happen one at a time, and the first failure ends them.
+- name: Restart what has changed
+  hosts: cluster_machines
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - ansible.builtin.include_tasks: tasks/rollout.yaml
+      when: inventory_hostname == ansible_play_hosts[0]
+
+- name: Remove what is no longer needed
+  hosts: cluster_machines:previous_machines
+  become: true
+  gather_facts: false
+  ignore_unreachable: true
+  tags: [uninstall]
+  tasks:
+    - ansible.builtin.import_tasks: tasks/remove.yaml

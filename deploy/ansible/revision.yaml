@@ -1,0 +1,28 @@
+# Collects the revisions for revision.sh. Another cluster's counts until it is uninstalled.
+- name: Check that this directory is up to date
+  hosts: cluster_machines
+  gather_facts: false
+  check_mode: false
+  tags: [always]
+  tasks:
+    - name: Read the revision that was last applied
+      become: true
+      ansible.builtin.shell: |
+        [ -f /etc/swoosh/revision ] || exit 0
+        read -r cluster revision < /etc/swoosh/revision
+        if [ "$cluster" = {{ cluster_id }} ] || [ -n "$(ls /etc/swoosh/applied)" ]; then echo "$revision"; fi
+      register: recorded
+      changed_when: false
+      ignore_unreachable: true
+
+    - name: Hand the revisions to apply
+      run_once: true
+      delegate_to: localhost
+      vars:
+        ansible_become: false
+        answers: "{{ ansible_play_hosts | map('extract', hostvars, 'recorded') | selectattr('stdout', 'defined') | list }}"
+      ansible.builtin.command:
+        argv: [tee, "{{ lookup('env', 'REVISIONS_FILE') }}"]
+        stdin: "{{ answers | map(attribute='stdout') | join(' ') }}"
+      changed_when: false
+      failed_when: answers | length == 0

@@ -1,0 +1,22 @@
+- name: Remove other services, keys and releases, but no data
+  vars:
+    wanted: "{{ [] if 'uninstall' in ansible_run_tags else cluster_services | selectattr('machine', '==', inventory_hostname) | list }}"
+    paths: "{{ wanted | map(attribute='bundles') | flatten | map(attribute='path') | list + [cluster_release] }}"
+  ansible.builtin.shell: |
+    set -e
+    [ -d /etc/swoosh/applied ] || exit 0
+    {% if inventory_hostname not in groups.cluster_machines %}
+    grep -q '^{{ cluster_id }} ' /etc/swoosh/revision || exit 0
+    {% endif %}
+    for unit in $(ls /etc/swoosh/applied); do
+      case " {{ wanted | map(attribute='unit') | join(' ') }} " in *" $unit "*) continue ;; esac
+      systemctl disable --now "$unit" "${unit%.*}.service"
+      rm -fv "/etc/systemd/system/${unit%.*}.service.d/cluster.conf" "/etc/swoosh/applied/$unit"
+    done
+    for path in /etc/swoosh/files/* /opt/swoosh/releases/*; do
+      case " {{ paths | join(' ') }} " in *" $path "*) continue ;; esac
+      [ ! -e "$path" ] || { rm -f "$path/installed"; rm -r "$path"; echo "$path"; }
+    done
+    printf 'machine %s\n' {{ groups.cluster_machines | map('quote') | join(' ') }} > /etc/swoosh/machines
+  register: removed
+  changed_when: removed.stdout | length > 0

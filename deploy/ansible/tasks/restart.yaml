@@ -1,0 +1,29 @@
+# Restarts `service`. Its digest is recorded only afterwards, so the next run finishes an interrupted one.
+- name: Wait for all members (unless ALLOW_OUTAGE=1), before restarting {{ service.name }}
+  ansible.builtin.command:
+    argv: "{{ probe + ['dispensable', service.node, seconds | string] + cluster }}"
+  delegate_to: "{{ prober }}"
+  changed_when: false
+  when: service in ready and lookup('env', 'ALLOW_OUTAGE') != '1'
+
+- name: Restart {{ service.name }}
+  ansible.builtin.shell:
+    cmd: |
+      set -e
+      : > /etc/swoosh/applied/{{ service.unit }}
+      mkdir -p /etc/systemd/system/{{ service.name }}.service.d
+      cat > /etc/systemd/system/{{ service.name }}.service.d/cluster.conf
+      systemctl enable --no-reload {{ service.unit }}
+      systemctl daemon-reload
+      systemctl reset-failed {{ service.unit }} || true
+      systemctl reload-or-restart {{ service.unit }}
+      echo {{ service.digest }} > /etc/swoosh/applied/{{ service.unit }}
+    stdin: "{{ lookup('file', 'drop-ins/' ~ service.name ~ '.conf') }}"
+  delegate_to: "{{ service.machine }}"
+
+- name: Wait until it is back; if it is not, see journalctl -u {{ service.name }}
+  ansible.builtin.command:
+    argv: "{{ probe + ['ready' if service in ready else 'live', service.node, seconds | string] + cluster }}"
+  delegate_to: "{{ prober }}"
+  changed_when: false
+  when: service.node is not none

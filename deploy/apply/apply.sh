@@ -1,0 +1,77 @@
+# Brings a cluster under Compose or Swarm up to date. The script `apply` runs this in the cluster's directory.
+#
+#   WAIT_SECONDS=300   how long a service may take to come back
+#   ALLOW_OUTAGE=1     restart ready nodes although another member is not ready
+set -euf
+. generated/cluster.sh
+. generated/platform.sh
+seconds=${WAIT_SECONDS:-300}
+
+fail() { echo "$*" >&2; exit 1; }
+look_up() { for pair in $2; do [ "${pair%%=*}" != "$1" ] || echo "${pair#*=}"; done; }
+is_current() { [ "$(list_containers "$1" | sort -u)" = "running $(look_up "$1" "$digests")" ]; }
+give_up() { explain_failure "$1" >&2; fail "$1 has not come up, so apply stops here. Remove the cause, and apply again."; }
+
+require_network() {
+    docker network inspect "$1" > /dev/null || fail "Create that network, or correct its name in docker.yaml."
+}
+
+probe() { # CONDITION SERVICE SECONDS
+    code=0
+    run_python -c "$(cat generated/probe.py)" "$1" "$(look_up "$2" "$members")" "$3" "$cluster_id" $addresses || code=$?
+    case $code in
+        0 | 3) return "$code" ;;
+        4) fail "Another cluster still runs here. If this one replaces it, stop it first, which keeps its data: $uninstall" ;;
+        *) fail "Cannot run $image to ask the nodes, so apply stops here. Check the image in docker.yaml." ;;
+    esac
+}
+
+wait_for() {
+    deadline=$(($(date +%s) + seconds))
+    until is_current "$1"; do
+        [ "$(date +%s)" -lt "$deadline" ] || give_up "$1"
+        sleep 1
+    done
+}
+
+update() {
+    is_current "$1" || { echo "Updating $1"; deploy "$1"; wait_for "$1"; }
+}
+
+[ $# -eq 0 ] || fail "apply takes no arguments. To reach another machine's Docker, set DOCKER_HOST."
+down='' unready='' ready=''
+for node in $nodes; do
+    containers=$(list_containers "$node")
+    case $containers in
+        "running $(look_up "$node" "$digests")") ;;
+        *running*) if probe ready "$node" $((seconds / 60)); then ready="$ready $node"; else unready="$unready $node"; fi ;;
+        *) down="$down $node" ;;
+    esac
+done
+prepare_platform
+record_revision
+
+# Nodes that do not serve come first, since the others may wait for them.
+for node in $down; do echo "Starting $node"; deploy "$node"; done
+[ -n "$ready" ] && [ "${ALLOW_OUTAGE:-}" = 1 ] || for node in $down; do wait_for "$node"; done
+for node in $unready; do
+    update "$node"
+    probe live "$node" "$seconds" || give_up "$node"
+done
+
+for node in $ready; do
+    echo "Checking that the other members are ready, before $node restarts"
+    [ "${ALLOW_OUTAGE:-}" = 1 ] || probe dispensable "$node" "$seconds" ||
+        fail "$node keeps running, since not every member is ready. See \`swoosh status\`, or apply with ALLOW_OUTAGE=1."
+    update "$node"
+    probe ready "$node" "$seconds" || give_up "$node"
+    # The load balancer changes after the first node. So even when TLS changes, it always has a node that it can talk to.
+    update swoosh
+done
+for service in swoosh helper backup; do update "$service"; done
+
+for service in $(list_services); do
+    [ -n "$(look_up "$service" "$digests")" ] || { echo "Removing $service; its data stays"; remove_service "$service"; }
+done
+remove_unused_files
+echo "Applied."

@@ -1,0 +1,171 @@
+"""Checks what `swoosh prepare` writes for Compose, Swarm and systemd, with the programs that will read it."""
+
+import json
+import os
+import re
+import shutil
+import ssl
+import subprocess
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import jsonschema  # type: ignore[import-untyped]
+import pytest
+import trustme
+
+from cluster.chaos.programs import find_free_port
+from tests.deploy.directories import add_tls, edit, make_directory, prepare, read_yaml
+from tests.helpers.needs import needs, needs_linux
+from tests.helpers.terminal import swoosh
+
+MACHINES = {"compose": (), "swarm": ("a", "b", "c"), "systemd": ("a.example", "b.example", "c.example")}
+
+
+def run(*command, **options):
+    done = subprocess.run(command, input="", capture_output=True, text=True, check=False, timeout=100, **options)
+    assert (done.returncode, done.stderr) == (0, ""), done.stdout
+    return done.stdout
+
+
+@pytest.fixture(scope="module")
+def secured(tmp_path_factory):
+    """The folder generated/ of each platform, with TLS."""
+    folders = {}
+    for platform, machines in MACHINES.items():
+        directory = make_directory(tmp_path_factory.mktemp(platform) / "my cluster", platform, machines)
+        add_tls(directory)
+        (directory / "helper/.git-credentials").write_text("https://ada:her-password@git.example\n")
+        folders[platform] = prepare(directory)
+    return folders
+
+
+def test_no_generated_file_has_a_secret_and_no_script_begins_a_cluster(secured):
+    forbidden = rb"PRIVATE KEY|AGE-SECRET-KEY|her-password|swoosh (bootstrap|member)|--rejoin"
+    for path in (path for folder in secured.values() for path in folder.rglob("*.*")):
+        assert not re.search(forbidden, path.read_bytes()), path
+        if path.suffix == ".sh":
+            run("sh", "-n", path)
+
+
+def test_under_compose_each_service_has_its_own_disk_and_keys(secured):
+    compose = read_yaml(secured["compose"] / "compose.yaml")
+    jsonschema.validate(compose, json.loads((Path(__file__).parent / "compose-spec.json").read_text()))
+    assert all(volume["external"] for volume in compose["volumes"].values()), "`down --volumes` must keep them"
+    for service, owner in {"swoosh-1": "node-1", "swoosh-3": "node-3", "helper": "helper", "backup": "backup"}.items():
+        disk, *files = compose["services"][service]["volumes"]
+        assert disk["source"].startswith(f"swoosh_{owner}") and all(mount["read_only"] for mount in files)
+        expected = {f"swoosh_{owner}"} | (set() if service == owner else {"swoosh_config"})
+        assert {mount["source"].rpartition("-")[0] for mount in files} == expected
+    assert compose["services"]["helper"]["environment"]["SWOOSH_ENDPOINTS"].startswith("https://sha256-")
+
+
+@needs("docker")
+def test_docker_reads_the_stack_and_keys_are_secrets_of_one_service(secured, tmp_path):
+    variables = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "DOCKER_HOST": f"unix://{tmp_path}/none"}
+    commands = dict(re.findall(r"create_file \w+ (\S+) '(.*)'", (secured["swarm"] / "cluster.sh").read_text()))
+    for name in ("node-2", "swoosh", "helper", "backup"):
+        path = secured["swarm"] / f"stack/{name}.yaml"
+        run("docker", "stack", "config", "--compose-file", path, env=variables)
+        [service] = read_yaml(path)["services"].values()
+        assert not any(each["target"].endswith((".age", ".key")) for each in service.get("configs", ()))
+        secrets = [commands[each["source"]] for each in service["secrets"]]
+        if name == "swoosh":
+            [command] = secrets
+            assert run("sh", "-c", command, cwd=path.parents[2]) == (path.parents[3] / "tls.key").read_text()
+        else:
+            shared = [each for each in secrets if not each.startswith(f"cat {name}/")]
+            assert shared == (["cat config/tls.key.age"] if name == "node-2" else [])
+
+
+@needs("systemd-analyze")
+def test_systemd_accepts_the_units_with_their_drop_ins(secured, tmp_path):
+    units = shutil.copytree(secured["systemd"] / "units", tmp_path / "units")
+    names = []
+    for path in (secured["systemd"] / "drop-ins").iterdir():
+        names.append(f"{path.stem}.service")
+        (units / f"{names[-1]}.d").mkdir()
+        (units / f"{names[-1]}.d/cluster.conf").write_text(re.sub(r"/opt/\S+", "/bin/true", path.read_text()))
+    assert len(names) == 6
+    run("systemd-analyze", "verify", *(units / name for name in names))
+
+
+@pytest.mark.system
+@needs("ansible-playbook")
+def test_ansible_accepts_the_playbooks_and_inventories(secured):
+    words = ["sh", "generated/apply.sh", "generated/revision.yaml", "--syntax-check"]
+    run(*words, cwd=secured["systemd"].parent, env=os.environ | {"LC_ALL": "C.UTF-8"})
+
+
+def test_an_edit_changes_only_the_services_that_it_concerns(tmp_path):
+    directory = make_directory(tmp_path / "cluster", "swarm")
+
+    def find_changed(file, old, new):
+        before = {path: path.read_text() for path in (directory / "generated/stack").iterdir()}
+        edit(directory / file, old, new)
+        prepare(directory)
+        return {path.stem for path, text in before.items() if path.read_text() != text}
+
+    prepare(directory)
+    assert find_changed("config/swoosh.toml", "\n[http]\n", "\n[http]\nrate_per_ip = 9\n") == {
+        "node-1",
+        "node-2",
+        "node-3",
+    }
+    assert find_changed("docker.yaml", "overrides: {}", "overrides: {helper: {image: tools}}") == {"helper"}
+    assert find_changed("docker.yaml", "machines: {}", "machines: {node-2: d}") == {"node-2"}
+
+
+@pytest.mark.parametrize(
+    ("platform", "file", "old", "new", "message"),
+    [
+        ("compose", "docker.yaml", "\nport:", "\nprot:", "unknown field `prot`"),
+        ("compose", "docker.yaml", "overrides: {}", "overrides: {node: {environment: [A=b]}}", "{NAME: VALUE}"),
+        ("swarm", "docker.yaml", "disks: {}", "disks: {node1: /mnt/a}", "correct or remove node1"),
+        ("systemd", "inventory.yaml", "wheel: null", "wheel: gone.whl", "No such file"),
+    ],
+)
+def test_a_mistake_in_the_settings_is_named(secured, tmp_path, platform, file, old, new, message):
+    directory = shutil.copytree(secured[platform].parent, tmp_path / "cluster")
+    edit(directory / file, old, new)
+    result = swoosh("prepare", directory)
+    assert result.exit_code != 0 and message in result.output
+
+
+class EchoCaller(BaseHTTPRequestHandler):
+    def do_GET(self):
+        body = self.headers.get("X-Forwarded-For", "").encode()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+
+@pytest.mark.system
+@needs_linux
+@needs("haproxy")
+@pytest.mark.parametrize(("plain_http", "is_ours"), [("anybody", True), ("nobody", True), ("nobody", False)])
+def test_the_load_balancer_follows_the_nodes_tls(tmp_path, plain_http, is_ours):
+    node, port = ThreadingHTTPServer(("127.0.0.1", find_free_port()), EchoCaller), find_free_port()
+    directory = make_directory(tmp_path / "cluster", "systemd", [f"127.0.0.1:{node.server_port}"])
+    edit(directory / "inventory.yaml", "port: 8800", f"port: {port}")
+    ours, context = add_tls(directory, plain_http), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    (ours if is_ours else trustme.CA().issue_cert("swoosh.example")).configure_cert(context)
+    node.socket = context.wrap_socket(node.socket, server_side=True)
+    threading.Thread(target=node.serve_forever, daemon=True).start()
+    services = read_yaml(prepare(directory) / "inventory.yaml")["all"]["vars"]["cluster_services"]
+    [[bundle]] = [each["bundles"] for each in services if each["name"] == "swoosh-balancer"]
+    run("sh", "-c", f"{bundle['pack']} | tar -xmf - -C ..", cwd=directory)
+    run("haproxy", "-c", "-f", tmp_path / "haproxy.cfg")
+
+    def call(scheme):
+        words = ["curl", "-sk", "--retry", "3", "--retry-connrefused", "--interface", "127.0.0.7"]
+        return subprocess.run([*words, f"{scheme}://127.0.0.1:{port}/state"], capture_output=True, check=False).stdout
+
+    with node, subprocess.Popen(["haproxy", "-db", "-f", tmp_path / "haproxy.cfg"]) as haproxy:
+        try:
+            assert (b"127.0.0.7" if is_ours else b"OUTCOME_UNKNOWN") in call("https")
+            assert (b"127.0.0.7" in call("http")) == (plain_http == "anybody")
+        finally:
+            haproxy.kill()
+            node.shutdown()
