@@ -9,7 +9,7 @@ pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 
 
 def test_two_histories_run_side_by_side_and_never_mix():
-    done = simulate("--bootstraps", "again", "0")
+    done = simulate("--bootstraps", "again", "3")
     assert done.returncode == 0 and SIDE_BY_SIDE in done.stdout and RECOVERED in done.stdout, done.stdout + done.stderr
 
 

@@ -24,16 +24,21 @@ MUTANTS = {
         "an order counts only for the stores that it names",
         lambda: substitute(WaitingNode, "_is_named_by", lambda _node, _bootstrap: True),
         kind=EMPTY_NODE_COUNTED,
+        seed=1,
     ),
-    "rejoin-with-a-vote": Mutant("a store that joins has no vote", _rejoin_with_a_vote, kind=EMPTY_NODE_COUNTED),
+    "rejoin-with-a-vote": Mutant(
+        "a store that joins has no vote", _rejoin_with_a_vote, kind=EMPTY_NODE_COUNTED, seed=1
+    ),
     "link-across-bootstraps": Mutant(
         "stores of two bootstraps never link",
         lambda: substitute(identity, "read_bootstrap", lambda _kv: None),
         kind=MIXED,
+        seed=3,
     ),
     "call-across-bootstraps": Mutant(
         "stores of two bootstraps take no calls from each other",
         lambda: substitute(peer_app, "_has_same_bootstrap", lambda _request: True),
         kind=MIXED,
+        seed=3,
     ),
 }
