@@ -148,9 +148,10 @@ def _parse_endpoints_option(ctx: click.Context, parameter: click.Parameter, text
     if not known_clusters.is_on_command_line(ctx, parameter):
         texts = known_clusters.get_selected_cluster(ctx).endpoints or texts
     try:
-        return tuple(parse_endpoint(part) for text in texts for part in text.replace(",", " ").split())
+        endpoints = [parse_endpoint(part) for text in texts for part in text.replace(",", " ").split()]
     except Invalid as error:
         raise click.BadParameter(str(error)) from None
+    return known_clusters.pin_loopback_endpoints(endpoints, known_clusters.get_directory_endpoints(ctx))
 
 
 def _load_token_option(ctx: click.Context, parameter: click.Parameter, path: Path | None) -> str | None:

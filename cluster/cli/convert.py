@@ -26,6 +26,7 @@ from cluster.cli.health_survey import fetch_health_of_members
 from cluster.cli.member_change_steps import SETTINGS
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FOLDER
+from cluster.cli.queries import fetch_active_chart
 from cluster.cli.submitting import submit_proposal
 from cluster.directory import conversion
 from cluster.directory.checks import check_directory
@@ -37,9 +38,11 @@ from cluster.directory.preparation import prepare_directory
 from cluster.directory.summary import Conversion
 from cluster.node.settings_report import SETTINGS_ORDER, SettingsReport
 from cluster.runtime.clock import SystemClock
-from swoosh.client import Accepted, Client, Key, Refused, Rejected, Unavailable
-from swoosh.outcome import Code
+from swoosh.client import Accepted, Client, Key, Refused, Unavailable
 from swoosh.state import Identity
+
+OLDEST_STATECHART = 9
+"""Earlier statecharts lack the role for backups, and their releases cannot report a node's settings."""
 
 
 @click.command(epilog="Example: swoosh convert my-cluster --for systemd")
@@ -79,7 +82,7 @@ def convert(
                 _prepare_and_advise(directory)
                 return
         connection, admin = connect_to_directory(connection, directory, key)
-        connection.run_with_client(partial(_check_members, directory))
+        connection.run_with_client(partial(_check_cluster, directory))
         if not isinstance(directory, PlatformDirectory):
             directory = conversion.begin_conversion(directory, platform, at, image)
             print_message(
@@ -92,12 +95,17 @@ def convert(
         _prepare_and_advise(directory)
 
 
-async def _check_members(directory: ClusterDirectory, client: Client) -> None:
+async def _check_cluster(directory: ClusterDirectory, client: Client) -> None:
     try:
         health = await client.health()
     except Unavailable as error:
         raise Unavailable(f"{error}. Start the cluster, or name its address with --endpoint") from None
     directory.check_cluster_id(health["cluster_id"])
+    if int((await fetch_active_chart(client)).version) < OLDEST_STATECHART:
+        exit_with_error(
+            "the cluster runs an older release's statechart, so nothing was changed. Upgrade the nodes one by one, "
+            "run `swoosh upgrade activate`, and try again (docs/upgrades.md)"
+        )
     if health.get("member_change"):
         exit_with_error("a change of members is in progress; finish or cancel it first, with `swoosh member change`")
     members = {health["node"], *(peer["id"] for peer in health["consensus"]["peers"])}
@@ -112,19 +120,13 @@ async def _compare_settings(
 ) -> dict[str, dict[str, str]]:
     """Return for each node how its settings differ from those that it will get."""
     survey, differences = await fetch_health_of_members(connection), {}
-    too_old = {SETTINGS: "cannot all be compared with an older release; upgrade the nodes first"}
     for node in directory.names:
         if node not in survey.reports:
-            differences[node] = too_old if node in survey.unasked else {SETTINGS: "cannot be compared: no answer"}
+            differences[node] = {SETTINGS: "cannot be compared, because the node does not answer"}
             continue
-        try:
-            async with connection.to_node(node, survey.endpoints[node]).create_client(admin) as client:
-                answer = await client.order(SETTINGS_ORDER, node, survey.endpoints[node])
-            differences[node] = conversion.find_differences(directory, node, msgspec.convert(answer, SettingsReport))
-        except Rejected as error:
-            if error.code not in (Code.NOT_FOUND, Code.NOT_IMPLEMENTED):
-                raise
-            differences[node] = conversion.guess_differences(directory, node, survey.reports[node]) | too_old
+        async with connection.to_node(node, survey.endpoints[node]).create_client(admin) as client:
+            answer = await client.order(SETTINGS_ORDER, node, survey.endpoints[node])
+        differences[node] = conversion.find_differences(directory, node, msgspec.convert(answer, SettingsReport))
     return differences
 
 

@@ -34,7 +34,7 @@ from swoosh.client import pins
 from swoosh.client.local_reads import is_plain_loopback_url
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:8101"
-_META, _DEV = "swoosh.cluster", "swoosh.dev"
+_META, _DEV, _DIRECTORY = "swoosh.cluster", "swoosh.dev", "swoosh.directory"
 
 
 def read_token_variable() -> str | None:
@@ -112,7 +112,10 @@ def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | Non
         return
     path = get_user_config_folder() / f"{name}.toml"
     try:
-        named = ClusterMembershipFile.read(path) if exists(path) or not is_dir(Path(name)) else _read_directory(name)
+        if exists(path) or not is_dir(Path(name)):
+            named = ClusterMembershipFile.read(path)
+        else:
+            named = ctx.meta[_DIRECTORY] = _read_directory(name)
     except FileNotFoundError:
         others = ", ".join(_list_cluster_names()) or "none"
         raise click.BadParameter(f"there is no {path}; known clusters: {others}") from None
@@ -137,6 +140,12 @@ def _read_directory(name: str) -> ClusterMembershipFile:
     from cluster.directory.opening import open_directory  # takes long to load
 
     return ClusterMembershipFile(tuple(open_directory(path).urls.values()), key=key)
+
+
+def get_directory_endpoints(ctx: click.Context) -> tuple[str, ...]:
+    """Return the endpoints of the directory that ``--cluster`` names, if it names one."""
+    found: ClusterMembershipFile = ctx.meta.get(_DIRECTORY, ClusterMembershipFile())
+    return found.endpoints
 
 
 def pin_loopback_endpoints(endpoints: Iterable[str], known: Iterable[str]) -> tuple[str, ...]:

@@ -33,7 +33,7 @@ from swoosh.regions.members import NODE_NAME_PATTERN
 
 @click.command(epilog="Example: swoosh member change my-cluster node-1 node-2 node-3 node-4=d.example node-5=e.example")
 @click.argument("directory", type=EXISTING_FOLDER)
-@click.argument("members", nargs=-1, metavar="NAME[=PLACE]...")
+@click.argument("members", nargs=-1, metavar="NAME[=HOST:PORT]...")
 @click.option("--cancel", is_flag=True, help="Cancel the change in progress, unless it is sealed (committed).")
 @click.option(
     "--wait",
@@ -59,8 +59,8 @@ def change(
     """Add and remove nodes while the cluster serves.
 
     DIRECTORY is the one that `swoosh init` made; without --endpoint, its address is used. Name all of the next 1, 3 or
-    5 members. For a new node, PLACE is what `swoosh init --at` takes: its machine, if the platform needs one, or
-    without a platform the HOST:PORT at which it will serve callers.
+    5 members. For a new node, add the address at which it will serve callers; the nodes talk to each other on
+    PORT + 100. In a directory made with --for, add only its machine, and only if `swoosh init` needed --at.
 
     The command makes the new nodes' directories, waits until you have started them and they have caught up, and then
     switches over. It stops before that if a new node has other settings than the members, or if callers cannot reach
@@ -104,7 +104,7 @@ def _parse_member_arguments(members: tuple[str, ...]) -> dict[str, str | None]:
     for text in members:
         name, has_place, place = text.partition("=")
         if not re.match(NODE_NAME_PATTERN, name):
-            raise click.BadParameter(f"{text!r}: expected NAME or NAME=PLACE, with a name of a-z, 0-9 and hyphens")
+            raise click.BadParameter(f"{text!r}: expected NAME or NAME=HOST:PORT, with a name of a-z, 0-9 and hyphens")
         if name in wanted:
             raise click.BadParameter(f"{name} is named twice")
         wanted[name] = place if has_place else None

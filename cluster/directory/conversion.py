@@ -7,6 +7,7 @@ applied until its settings have been compared with theirs, because people change
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -70,6 +71,9 @@ def begin_conversion(
     for added in (CONFIG_FOLDER, GENERATED_FOLDER, APPLY_FILE, platform.settings_file):
         if exists(old.path / added):
             raise Misconfigured(f"the conversion would overwrite {old.path / added}; put that elsewhere first")
+    for home in (old.path / node.name for node in nodes):
+        if exists(home) and not os.access(home, os.R_OK | os.X_OK):
+            raise Misconfigured(f"{home} has keys that only its node's user may read; run this and apply as root")
     configs = [config.load_config(old.get_config_path(node.name), {}) for node in nodes]
     own = [each.vault.read_age_public_key() for each in configs]
     listed = list_other_recipients(old.path / nodes[0].name / RECIPIENTS_FILE_NAME, own[0])
@@ -175,22 +179,6 @@ def find_differences(directory: PlatformDirectory, node: str, running: SettingsR
             future = "the platform's usual place" if key == "data" else json.dumps(after)
             differences[key] = f"is {json.dumps(before)} on the node, and would become {future}"
     return dict(sorted(differences.items()))
-
-
-def guess_differences(directory: PlatformDirectory, node: str, health: Mapping[str, Any]) -> dict[str, str]:
-    """Do what `find_differences` does for a node of an older release, of which only its ``health`` report is known."""
-    planned, readers = directory.load_node_config(node), health.get("readers", {})
-    shown = {
-        "http.readers": ("restricts reads", readers.get("state") == "token", planned.read_tokens),
-        "whoosh.anonymous": ("admits anybody", readers.get("whoosh") == "anybody", planned.whoosh.anonymous),
-        "http.tls_certificate": ("offers TLS", health.get("caller_certificate_until"), planned.caller_tls),
-        "archive.path": ("names an archive", health.get("archive"), planned.file.archive.path),
-    }
-    return dict.fromkeys(health.get("settings_differ", ()), "differs between the running nodes") | {
-        key: f"{what} only {'on the node' if before else f'in {directory.config_path}'}"
-        for key, (what, before, after) in shown.items()
-        if bool(before) != bool(after)
-    }
 
 
 def provide_keys(directory: PlatformDirectory, registered: Mapping[str, Identity]) -> dict[StandardKey, Key]:

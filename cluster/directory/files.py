@@ -36,10 +36,17 @@ def fill_new_directory(directory: Path) -> Iterator[None]:
     directory.mkdir(parents=True, exist_ok=True)
     if any(directory.iterdir()):
         raise FileExistsError(f"{directory} is not empty; a cluster is made in a new directory")
-    try:
+    with empty_on_error(directory):
         write_new_file(directory / ".gitignore", b"*\n")  # keeps the private keys out of git if this is in a checkout
         yield
         sync_tree_to_disk(directory)
+
+
+@contextmanager
+def empty_on_error(directory: Path) -> Iterator[None]:
+    """Delete all that is in the new ``directory`` if the block fails."""
+    try:
+        yield
     except BaseException:
         for path in directory.iterdir():
             (shutil.rmtree if is_dir(path) else Path.unlink)(path)

@@ -191,22 +191,8 @@ def write_authority_files(directory: Path, authority: CertificateAndKey) -> None
     write_private_file(directory / AUTHORITY, authority.certificate, mode=0o644)
 
 
-def write_node_certificates(
-    directory: Path, authority_certificate: bytes, node: CertificateAndKey
-) -> NodeTlsCredentials:
-    """Write a node's certificates, `ca.crt` and `node.crt` (0644), and return its credentials.
-
-    The caller encrypts and stores the node's private key.
-
-    Raise FileExistsError if either file exists.
-    """
-    write_private_file(directory / NODE, node.certificate, mode=0o644)
-    write_private_file(directory / AUTHORITY, authority_certificate, mode=0o644)
-    return NodeTlsCredentials(directory, authority_certificate, node.certificate, node.key)
-
-
 def read_node_credentials(directory: Path, key: bytes) -> NodeTlsCredentials:
-    """Read the credentials in a directory that `write_node_certificates` has written.
+    """Read a node's certificate and its authority's from ``directory``.
 
     Raises ValueError or OSError if a file holds no certificate, or the key does not belong to the node's certificate.
     """

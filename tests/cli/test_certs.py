@@ -22,6 +22,7 @@ from cryptography.hazmat.primitives.serialization import (
 
 from cluster import config
 from cluster.directory.files import replace_file_keeping_owner
+from cluster.network.license_gate import LICENSE_NO_END_MS
 from cluster.security import certificates, secret_files, tls
 from cluster.security.certificates import CertificateAndKey
 from tests.cli.conftest import Operator, key_file
@@ -161,10 +162,13 @@ def test_a_new_license_replaces_the_content_of_the_file(cluster: Path) -> None:
     with socket() as silent:
         silent.bind(("127.0.0.1", 0))
         key, nobody = cluster / "keys/provider.pem", f"http://127.0.0.1:{silent.getsockname()[1]}"
-        made = swoosh("license", "new", path, "--cluster-id", cluster_id, "--key", key, "--endpoint", nobody)
+        made = swoosh(
+            "license", "new", path, "--cluster-id", cluster_id, "--key", key, "--endpoint", nobody, "--days", 2
+        )
     assert made.exit_code == 0 and f"if cluster {cluster_id} accepts" in made.stderr, made.output
     after = json.loads(path.read_text())
-    assert after["provider"] == before["provider"] and after["expires_at"] > before["observed_at"]
+    assert after["provider"] == before["provider"] and before["expires_at"] == LICENSE_NO_END_MS
+    assert round((after["expires_at"] - after["observed_at"]) / 86_400_000) == 2
     assert path.stat().st_ino == inode, "a container that mounts the file must see the new one"
 
 
@@ -178,3 +182,4 @@ async def test_a_license_by_a_key_that_may_not_grant_one_is_refused(operator: Op
     assert unsure.exit_code == 0 and "if cluster another accepts licenses by this key: the nodes" in unsure.stderr
     made = await operator.run(*new, "--cluster-id", known, "--key", str(key_file(tmp_path, "provider")))
     assert made.exit_code == 0 and "if" not in made.stderr
+    assert json.loads(path.read_text())["body"]["valid_until"] == LICENSE_NO_END_MS

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Self
 
+from cluster.directory.files import write_files
 from cluster.network.peer_port import PeerPortListener, ProtocolFactory
 from cluster.network.seen_addresses import SeenAddresses
 from cluster.raft import wire
@@ -39,7 +40,7 @@ class Papers:
     def issue(self, directory: Path, name: PeerName) -> NodeTlsCredentials:
         directory.mkdir(parents=True)
         pair = certificates.issue_node_certificate(self.authority, name, **VALIDITY)
-        return certificates.write_node_certificates(directory, self.authority.certificate, pair)
+        return write_node_certificates(directory, self.authority.certificate, pair)
 
 
 def hello(node: str, **changes: object) -> PeerHello:
@@ -204,3 +205,10 @@ class Impostor:
         self.writer.transport.abort()
         with suppress(ssl.SSLError, ConnectionError):
             await self.writer.wait_closed()
+
+
+def write_node_certificates(
+    directory: Path, authority: bytes, node: certificates.CertificateAndKey
+) -> NodeTlsCredentials:
+    write_files(directory, {certificates.NODE: node.certificate, certificates.AUTHORITY: authority})
+    return NodeTlsCredentials(directory, authority, node.certificate, node.key)

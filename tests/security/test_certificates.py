@@ -11,7 +11,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from cluster.security import certificates, tls
 from cluster.security.tls import PeerName, PeerNameError, extract_peer_name
-from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers
+from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers, write_node_certificates
 from tests.helpers.tls_handshake import handshake
 
 
@@ -60,7 +60,7 @@ def test_a_node_cannot_issue_certificates(papers: Papers, tmp_path: Path) -> Non
     forged = certificates.issue_node_certificate(pair, PeerName("n1", CLUSTER), **VALIDITY)
     chain = certificates.CertificateAndKey(certificate=forged.certificate + pair.certificate, key=forged.key)
     (tmp_path / "n1").mkdir()
-    credentials = certificates.write_node_certificates(tmp_path / "n1", papers.authority.certificate, chain)
+    credentials = write_node_certificates(tmp_path / "n1", papers.authority.certificate, chain)
     with pytest.raises(ssl.SSLCertVerificationError):
         handshake(
             tls.create_client_context(papers.nodes["n3"], tls.RAFT_ALPN_PROTOCOL),
@@ -73,7 +73,7 @@ def test_an_expired_certificate_is_refused(papers: Papers, tmp_path: Path) -> No
     (tmp_path / "n1").mkdir()
     past = {"not_before": VALIDITY["not_before"], "not_after": VALIDITY["not_before"].replace(year=2021)}
     pair = certificates.issue_node_certificate(papers.authority, PeerName("n1", CLUSTER), **past)
-    credentials = certificates.write_node_certificates(tmp_path / "n1", papers.authority.certificate, pair)
+    credentials = write_node_certificates(tmp_path / "n1", papers.authority.certificate, pair)
     with pytest.raises(ssl.SSLCertVerificationError, match="expired"):
         handshake(
             tls.create_client_context(papers.nodes["n2"], tls.RAFT_ALPN_PROTOCOL),
@@ -100,7 +100,7 @@ def test_a_certificate_that_cannot_be_loaded_says_why(papers: Papers, certificat
 
 def test_certificates_may_have_comments_in_any_language(papers: Papers, tmp_path: Path) -> None:
     n1, comment = papers.nodes["n1"], "# Prüfstelle\r\n".encode()
-    certificates.write_node_certificates(
+    write_node_certificates(
         tmp_path, comment + n1.authority, certificates.CertificateAndKey(comment + n1.certificate, n1.key)
     )
     server = tls.create_server_context(certificates.read_node_credentials(tmp_path, n1.key))
@@ -120,7 +120,7 @@ def test_key_files_are_private_and_not_overwritten(tmp_path: Path) -> None:
     certificates.write_authority_files(tmp_path, authority)
     node = certificates.issue_node_certificate(authority, PeerName("n1", CLUSTER), **VALIDITY)
     (tmp_path / "n1").mkdir()
-    certificates.write_node_certificates(tmp_path / "n1", authority.certificate, node)
+    write_node_certificates(tmp_path / "n1", authority.certificate, node)
     modes = {str(path.relative_to(tmp_path)): stat.S_IMODE(path.stat().st_mode) for path in tmp_path.rglob("*.*")}
     assert modes == {
         "ca.crt": 0o644,
@@ -130,8 +130,6 @@ def test_key_files_are_private_and_not_overwritten(tmp_path: Path) -> None:
     }
     with pytest.raises(FileExistsError):
         certificates.write_authority_files(tmp_path, authority)
-    with pytest.raises(FileExistsError):
-        certificates.write_node_certificates(tmp_path / "n1", authority.certificate, node)
 
 
 @pytest.mark.parametrize("node", ["", "N1", "n_1", "n.1", "-n", "n-", "*", "n" * 64, "n1\n", "ñ"])

@@ -15,7 +15,7 @@ from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.security import certificates, tls
 from cluster.security.renewal import NodeCertificateReloader, load_credentials_with_retry
 from cluster.security.tls import NodeTlsCredentials, PeerName
-from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers
+from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers, write_node_certificates
 from tests.helpers.tls_handshake import handshake
 
 DAY_US = 86_400_000_000
@@ -33,9 +33,7 @@ class Home:
         self.papers, self.clock = papers, ManualClock(SystemClock().wall_us())
         directory.mkdir()
         self.now = datetime.fromtimestamp(self.clock.wall_us() / 1e6, UTC)
-        self.credentials = certificates.write_node_certificates(
-            directory, papers.authority.certificate, self.issue(days=100)
-        )
+        self.credentials = write_node_certificates(directory, papers.authority.certificate, self.issue(days=100))
         self.file, self.key = directory / "node.crt", self.credentials.key
         os.utime(self.file, (0, 0))  # some file systems count time in steps
         self.renewal = NodeCertificateReloader(

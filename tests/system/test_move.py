@@ -1,4 +1,4 @@
-"""Types the commands of docs/forges.md that move a project to three servers. Only the addresses are others."""
+"""Types the commands of docs/forges.md that move a project to servers. Plain processes stand in for them."""
 
 import json
 import re
@@ -8,11 +8,13 @@ import pytest
 from chaos.live import find_free_base_port, find_free_port
 from tests.docs.sections import read_section_blocks
 from tests.helpers.gits import Repository
+from tests.system.plain_platform import PlainPlatform
 from tests.system.team_machines import HOST, Machine, status_of
 
 pytestmark = pytest.mark.system
 
-MOVE, SERVE, FOLLOW, GO_BACK = read_section_blocks("forges.md", "From a laptop to three servers")[:4]
+MOVE, FOLLOW, GO_BACK = read_section_blocks("forges.md", "From a laptop to three servers")[:3]
+STOP, MAKE, _APPLY, BOOTSTRAP = MOVE.splitlines()
 
 
 def work(machine, task):
@@ -30,24 +32,27 @@ def test_a_project_moves_with_its_tasks_history_identities_and_receipts(tmp_path
     atlas.git("remote", "add", "origin", remote.as_uri())
 
     def here(text):
-        return re.sub(r"node-(\d)\.example:8080", lambda found: f"127.0.0.1:{base + int(found[1])}", text)
+        return re.sub(r"node-(\d)\.example(:8800)?", lambda found: f"127.0.0.1:{base + int(found[1])}", text)
 
+    platform = PlainPlatform(pat.folder / "servers", tmp_path / "machines")
     try:
         pat.does(f"swoosh up --port {find_free_port()} --listen {HOST} --approvals 0 --check 'test -e readme' --detach")
         grace.does(pat.does("swoosh invite grace").strip().removesuffix("--agent claude"))
         work(pat, "before")
         history = pat.does("swoosh log -o json")
-        assert "`swoosh stop` ends it" in pat.types(here(MOVE.splitlines()[1])).stderr
+        assert "`swoosh stop` ends it" in pat.types(here(MAKE)).stderr
 
-        pat.does(here(MOVE))
-        nodes = [pat.starts("exec " + SERVE.replace("node-1", f"node-{number}")) for number in (1, 2, 3)]
+        pat.does(f"{STOP}; {here(MAKE)}")
+        platform.use_first_node_as_address()
+        platform.apply()
+        pat.does(f"{BOOTSTRAP}; {here(FOLLOW).strip()} --detach; {STOP}")
         grace.does(here(FOLLOW).strip() + " --detach")
         assert "https://sha256-" in (grace.clone / ".git" / "swoosh" / "cluster.toml").read_text()
         assert pat.does("swoosh log -o json").startswith(history.rstrip().removesuffix("]").rstrip())
         assert status_of(f"http://127.0.0.1:{base + 1}/state?project=atlas") == 401
-        assert "run elsewhere already" in pat.types(here(MOVE.splitlines()[1])).stderr
+        assert "run elsewhere already" in pat.types(here(MAKE)).stderr
 
-        nodes.pop(0).interrupt()
+        platform.kill("node-3")
         work(grace, "after")
         audit = json.loads(pat.does("git fetch -q; swoosh audit -o json origin/swoosh/merged"))
         assert [each["submitter"]["name"] for each in audit["merges"]] == ["ada", "ada-grace"]
@@ -58,3 +63,4 @@ def test_a_project_moves_with_its_tasks_history_identities_and_receipts(tmp_path
     finally:
         for machine in (pat, grace):
             machine.types("swoosh stop")
+        platform.close()

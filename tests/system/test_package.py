@@ -104,6 +104,13 @@ def test_a_simulator_starts_under_both_names(installed: Path, tmp_path: Path, na
     assert "Options:" in run(installed / f"swoosh-{name}-sim", "--help", cwd=tmp_path)
 
 
+@pytest.mark.parametrize("options", ["kubernetes", "compose", "swarm --image swoosh --at a", "systemd --at a"])
+def test_a_platform_needs_no_clone(installed: Path, tmp_path: Path, options: str) -> None:
+    run(installed / "swoosh", "init", "c", "--for", *options.split(), cwd=tmp_path)
+    for script in ("apply", "generated/apply.sh", "generated/revision.sh"):
+        run(Path("sh"), "-n", script, cwd=tmp_path / "c")
+
+
 def test_a_single_node_serves(installed: Path, start: Start, tmp_path: Path) -> None:
     swoosh, port = installed / "swoosh", find_free_base_port(1)
     assert re.fullmatch(r"swoosh, version \d+\.\d+\.\d+\n", run(swoosh, "--version", cwd=tmp_path))

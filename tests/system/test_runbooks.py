@@ -34,21 +34,19 @@ class Runbook:
         self._text, self._cluster = section(page, title), cluster
         endpoints, (victim, *_) = " --endpoint ".join(cluster.endpoints), fault.nodes
         self._names = {
-            "…": endpoints,
             "URL": endpoints,
             "node-2": victim,
-            "node-1": str(cluster.get_node_directory(victim)),
+            "admin.pem": str(cluster.keys / "admin.pem"),
+            "my-cluster": str(cluster.directory),
         }
-        self._names |= dict.fromkeys(("admin.pem", "my-cluster/keys/admin.pem"), str(cluster.keys / "admin.pem"))
-        self._names["DIRECTORY"] = str(cluster.directory)
 
     def quotes(self, *texts: str) -> None:
         """The page has these texts as code."""
         assert [text for text in texts if f"`{text}" not in self._text] == []
 
-    async def run(self, command: str, answer: str = "", options: str = "") -> CompletedProcess[str]:
-        """Run the command of the page that begins with this, with the names of this cluster and further options."""
-        written = max(re.findall(rf"{command}[^`]*", self._text), key=len) + f" {options}"
+    async def run(self, command: str, answer: str = "") -> CompletedProcess[str]:
+        """Run the command of the page that begins with this, with the names of this cluster."""
+        written = max(re.findall(rf"{command}[^`]*", self._text), key=len)
         words = [word for each in shlex.split(written) for word in self._names.get(each, each).split()]
         done = await asyncio.to_thread(self._cluster.swoosh, *words[1:], answer=answer)
         assert done.returncode == 0, done.stderr
@@ -111,7 +109,7 @@ async def test_a_damaged_store_is_replaced_as_that_of_a_lost_machine(nemesis: Ne
     cluster.start(victim, options=["--rejoin"])
     await says(cluster, "its new store is not accepted yet")
     lost.quotes("its new store is not accepted yet")
-    replaced = await lost.run("swoosh member replace", answer="y\n", options="--endpoint URL")
+    replaced = await lost.run("swoosh member replace", answer="y\n")
     assert "in its place? [y/N]" in replaced.stderr
     await says(cluster, "fault tolerance: 1")
 

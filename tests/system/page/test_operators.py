@@ -40,7 +40,7 @@ async def test_the_page_of_a_real_cluster(found, page, watch):
     await shows(page, "#verdict", f"{leader} leads, all nodes are connected, 1 more node may fail")
     await expect(page).to_have_title("Healthy – SWOOSH")
     await shows(page, "#elections li:first-child", f"{leader} was elected")
-    await shows(page, "#ends", re.compile(r"License\s+36\d days.*between nodes\s+(9|10) years", re.DOTALL))
+    await shows(page, "#ends", re.compile(r"License\s+does not expire.*between nodes\s+(9|10) years", re.DOTALL))
     await search(page)
     await assert_accessible(page)
     await a_refusal_is_explained(page)

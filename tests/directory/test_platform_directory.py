@@ -1,0 +1,200 @@
+"""A directory whose nodes share one configuration. tests/system/test_deployment.py runs nodes from one."""
+
+import json
+import shutil
+from functools import partial
+
+import pytest
+
+from cluster.config.editing import set_toml_keys
+from cluster.directory import files
+from cluster.directory.licenses import read_license
+from cluster.directory.new_genesis import give_new_genesis
+from cluster.directory.opening import open_platform_directory
+from cluster.directory.per_node_creation import Plan, create
+from cluster.directory.preparation import prepare_directory
+from cluster.directory.restoring import load_earlier_state
+from cluster.integrity.restore import load_from_store
+from cluster.network.license_gate import LICENSE_NO_END_MS
+from cluster.runtime.clock import SystemClock
+from cluster.runtime.randomness import SystemEntropy
+from cluster.security.secret_files import SecretError, SecretFileDecryptor
+from swoosh.client import Key
+from tests.helpers.caller_tls import Authority, pin_of
+from tests.helpers.terminal import run_command, swoosh
+
+
+@pytest.fixture(scope="module")
+def original(tmp_path_factory):
+    path = tmp_path_factory.mktemp("original") / "c"
+    said = run_command("init", path, "--for", "kubernetes")
+    assert f"  {path}/apply\n" in said and f"  swoosh bootstrap {path}\n" in said
+    return path
+
+
+@pytest.fixture
+def directory(original, tmp_path):
+    return open_platform_directory(shutil.copytree(original, tmp_path / "c"))
+
+
+def edit(directory, table, **values):
+    directory.config_path.write_text(set_toml_keys(directory.read_config_text(), table, values))
+
+
+def prepare(directory):
+    return prepare_directory(directory, SystemClock()).cluster
+
+
+def add_read_token(directory):
+    (plain := directory.path.parent / "tokens").write_text("opens")
+    run_command("keys", "seal", plain, "--into", directory.path)
+    edit(directory, "http", read_tokens="tokens.age")
+
+
+def test_a_new_cluster_is_closed_has_only_the_keys_that_it_needs_and_does_not_end(directory):
+    roles = {each.name: each.roles for each in directory.load_genesis().identities if "node" not in each.roles}
+    assert "admin" in roles.pop("admin")
+    assert roles == {"provider": ("provider:license",), "helper": ("proposer:*",), "backup": ("backup",)}
+    node = directory.load_node_config("node-2")
+    assert node.read_tokens and node.whoosh.profiles
+    assert read_license(directory.license_path).expires_at == LICENSE_NO_END_MS
+    with pytest.raises(SecretError):
+        directory.get_decryptor("node-1").decrypt_file(node.key_path)
+    assert not any(path.stat().st_mode & 0o077 for name in ("*.key", "*.pem") for path in directory.path.rglob(name))
+
+
+def test_reads_are_open_for_the_callers_of_a_replaced_whoosh(tmp_path):
+    run_command("init", tmp_path, "--for", "kubernetes", "--replaces", "http://whoosh.example")
+    node = open_platform_directory(tmp_path).load_node_config("node-1")
+    assert (node.read_tokens, node.whoosh.legacy_url, node.load_genesis().routes) == (
+        (),
+        "http://whoosh.example",
+        "legacy",
+    )
+    assert "anybody who reaches the cluster can read" in run_command("prepare", tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("options", "said"),
+    [
+        ("--image swoosh", "needs --for"),
+        ("--for compose --insecure-signers", "leave out"),
+        ("--for compose --from-store .", "swoosh restore"),
+        ("--for systemd --at a --at b", "not 2"),
+        ("--for systemd --at a --at b --at a", "both need a:8080"),
+    ],
+)
+def test_wrong_options_make_nothing(tmp_path, options, said):
+    done = swoosh("init", tmp_path, *options.split())
+    assert done.exit_code and said in done.output and not any(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(
+    ("table", "key", "value", "said"),
+    [
+        ("http", "reader", "keys", "unknown key http.reader"),
+        ("http", "listen", ":9000", "reached at port 8080"),
+        ("http", "read_tokens", "missing.age", "http.read_tokens: "),
+        ("whoosh", "roles", "../config/roles.yaml", "whoosh.roles: the nodes get only"),
+        ("members", "node-4", "swoosh-4:8180", "swoosh member change"),
+        ("", "node", "node-1", "the platform sets this"),
+        ("", "snapshots", "snapshots", "absolute path"),
+        ("", "empty_disk", None, 'must be "wait"'),
+        ("", "cluster_id", "swoosh-0", "is of swoosh-0"),
+        ("", "license", "genesis.json", "swoosh license new"),
+    ],
+)
+def test_a_wrong_configuration_gets_no_revision(directory, table, key, value, said):
+    edit(directory, table, **{key: value})
+    assert said in run_command("prepare", directory.path, code=1)
+    assert len(json.loads((directory.path / "revisions.json").read_text())) == 1
+
+
+def test_the_folder_of_another_node_is_refused(directory):
+    shutil.copytree(directory.path / "node-1", directory.path / "node-3", dirs_exist_ok=True)
+    assert "is not the key of node-3" in run_command("prepare", directory.path, code=1)
+
+
+def test_tls_needs_a_sealed_key_and_changes_the_address(directory):
+    (authority := Authority(directory.config_folder)).issue()
+    pin = pin_of(authority)
+    edit(directory, "http", tls_certificate="tls.crt", tls_key="tls.key")
+    assert f"swoosh keys seal {authority.key}" in run_command("prepare", directory.path, code=1)
+    run_command("keys", "seal", authority.key)
+    edit(directory, "http", tls_key="tls.key.age")
+    assert "Delete it" in run_command("prepare", directory.path, code=1)
+    authority.key.unlink()
+    assert "does not name them: authority.crt" in run_command("prepare", directory.path)
+    cluster = prepare(directory)
+    assert (directory.endpoint, cluster.tls_names) == (f"https://{pin}@127.0.0.1:8080", ("localhost", "127.0.0.1"))
+    assert "tls.key.age" in cluster.config.digests and "authority.crt" not in cluster.config.digests
+
+
+def test_an_outdated_copy_is_refused_until_its_owner_insists(directory, tmp_path):
+    first, copy = prepare(directory).revision, shutil.copytree(directory.path, tmp_path / "copy")
+    add_read_token(directory)
+    second = prepare(directory).revision
+    assert first != second == prepare(directory).revision
+    run_command("prepare", directory.path, "--applied", f"{first}\n{second}")
+    run_command("prepare", copy, "--applied", "")
+    assert f"--overwrite {second}" in run_command("prepare", copy, "--applied", f"{first} {second}", code=1)
+    assert "another cluster" in run_command("prepare", copy, "--applied", "swoosh-000000000-r1-00", code=1)
+    run_command("prepare", copy, "--overwrite", second)
+    run_command("prepare", copy, "--applied", second)
+    assert "outdated" in run_command(
+        "prepare", directory.path, "--applied", prepare(open_platform_directory(copy)).revision, code=1
+    )
+
+
+@pytest.mark.parametrize("written", [0, 1, 2, 10])
+def test_an_interrupted_rotation_changes_all_nodes_or_none(directory, original, monkeypatch, written):
+    add_read_token(directory)
+    write, left = files.replace_file_keeping_owner, iter(range(written, -1, -1))
+
+    def fail_later(*arguments, **options):
+        if not next(left):
+            raise OSError("the power is cut")
+        write(*arguments, **options)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(files, "replace_file_keeping_owner", fail_later)
+        run_command("keys", "rotate", directory.path, code=1)
+    holders = run_command("keys", "recipients", directory.path)
+    for node in directory.names:
+        assert (SecretFileDecryptor(original / node / "age.key").read_age_public_key() in holders) == (written == 0)
+        assert directory.load_node_config(node).read_tokens == ("opens",)
+
+
+def test_only_present_nodes_and_the_offline_key_open_a_shared_secret(directory):
+    add_read_token(directory)
+    three, secret = directory.nodes, directory.config_folder / "tokens.age"
+    directory.create_node_keys("node-4", Key.generate(), SystemClock())
+    directory.write_nodes([*three, directory.platform.locate_node("node-4", None)], joining=["node-4"])
+    assert len(prepare(directory).nodes) == 4
+    directory.write_nodes(three)
+    assert SecretFileDecryptor(directory.path / "offline.key").decrypt_file(secret) == b"opens"
+    with pytest.raises(SecretError):
+        directory.get_decryptor("node-4").decrypt_file(secret)
+
+
+def test_one_command_renews_all_certificates(directory):
+    assert directory.apply_command in run_command("certs", "renew", directory.path, "--days", 20)
+    rows = json.loads(run_command("certs", "list", directory.path, "--output", "json", code=1))
+    assert [row["days_left"] <= 20 for row in rows] == [False, True] * 3
+    prepare(directory)
+
+
+def test_a_new_genesis_keeps_secrets_keys_and_the_id_that_the_provisioner_knows(directory, tmp_path):
+    source = create(tmp_path / "source", Plan(1), SystemClock(), SystemEntropy())["cluster_id"]
+    add_read_token(directory)
+    directory.config_path.write_text(directory.read_config_text() + '[environment]\nurl = "http://assets.example"\n')
+    old_id, admin, lost = directory.cluster_id, directory.load_admin_key(), directory.path / "keys" / "provider.pem"
+    lost.unlink()
+    with load_earlier_state(directory, partial(load_from_store, tmp_path / "source" / "node-1")) as earlier:
+        genesis, replaced = give_new_genesis(directory, earlier, SystemClock(), SystemEntropy())
+    cluster = prepare(open_platform_directory(directory.path))
+    assert cluster.is_restored and cluster.cluster_id not in (old_id, source) and replaced == (lost,)
+    assert cluster.settings.environment.cluster_id == source
+    assert directory.load_node_config("node-3").read_tokens == ("opens",)
+    assert admin.principal in {each.principal for each in genesis.identities}
+    assert old_id in (directory.path / "previous" / old_id / "config" / "swoosh.toml").read_text()
