@@ -5,7 +5,8 @@
 #   sudo chown -R 10001:10001 cluster/node-*                                        # the user in the containers
 #   docker compose up -d --build
 #
-# Then move cluster/offline.key and cluster/ca.key to a safe place off this machine. See docs/deploy.md#docker-compose.
+# Then move cluster/offline.key and cluster/ca.key to a safe place off this machine.
+# For a new cluster, prefer `swoosh init --for compose`: see docs/deploy.md.
 
 name: swoosh
 
@@ -90,7 +91,8 @@ services:
       - *genesis
       - *license
 
-  # Gives councils their content and tasks. `docker compose --profile helper up` starts it too, once ./helper has its key.
+  # Gives councils their content and tasks. `docker compose --profile helper up` starts it too, once ./helper belongs
+  # to user 10001 and has helper.pem, a key with the role proposer:*.
   helper:
     profiles: [helper]
     image: ${SWOOSH_IMAGE:-swoosh:latest}
@@ -110,7 +112,7 @@ services:
     security_opt: [no-new-privileges:true]
 
   # An example of a client, which `docker compose --profile chorus up` starts too. It also needs the helper, and the nodes
-  # neither call nor admit it until you set whoosh.discover and give it access: see docs/deploy.md#containers-for-chorus.
+  # neither call nor admit it until you set whoosh.discover and give it access: see docs/whoosh.md#prepare-for-chorus.
   chorus:
     profiles: [chorus]
     image: ${CHORUS_IMAGE:-anthonyrawlins/chorus:0.5.48}

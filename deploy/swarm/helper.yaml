@@ -1,5 +1,9 @@
 # The helper, which gives councils their content and tasks, as a second stack beside stack.yaml.
-# docs/deploy.md#containers-for-chorus has the steps.
+# Put helper.pem, a key with the role proposer:*, and any .gitconfig and .git-credentials into a folder `helper`. Then:
+#
+#   docker node update --label-add swoosh-helper=true a.example
+#   tar -c helper | ssh root@a.example 'tar -C /var/lib/swoosh -x && chown -R 10001:10001 /var/lib/swoosh/helper'
+#   docker stack deploy --with-registry-auth --compose-file deploy/swarm/helper.yaml swoosh-helper
 
 version: "3.9"
 

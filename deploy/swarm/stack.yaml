@@ -1,10 +1,22 @@
 # Three SWOOSH nodes on three machines of a Docker Swarm, behind HAProxy. Clients call the service `swoosh` on port 8080,
-# or any machine of the swarm on port 8800. docs/deploy.md#docker-swarm has the steps. It has run on one machine, but not on
-# several.
+# or any machine of the swarm on port 8800. For a new cluster, prefer `swoosh init --for swarm`: see docs/deploy.md.
 #
-#   docker stack deploy --compose-file deploy/swarm/stack.yaml swoosh
+# This file needs the images of deploy/container and deploy/haproxy in a registry. On a manager:
 #
-# CHORUS also needs helper.yaml, whoosh.discover, and access for its agents: see docs/deploy.md#containers-for-chorus.
+#   export SWOOSH_IMAGE=registry.example/swoosh:1 SWOOSH_HAPROXY_IMAGE=registry.example/haproxy:1 SWOOSH_NETWORK=chorus_net
+#   swoosh init my-cluster --at swoosh-1:8080 --at swoosh-2:8080 --at swoosh-3:8080
+#   sed -i '/^\[http\]/a trusted_proxies = ["10.231.0.0/24"]' my-cluster/node-*/swoosh.toml
+#
+# Give each node a machine, as here for node-1, and then deploy:
+#
+#   docker node update --label-add swoosh=node-1 a.example
+#   docker secret create swoosh-node-1 my-cluster/node-1/age.key
+#   tar -C my-cluster --exclude age.key -c genesis.json license.json node-1 |
+#     ssh root@a.example 'mkdir -p /var/lib/swoosh && tar -C /var/lib/swoosh -x && chown -R 10001:10001 /var/lib/swoosh'
+#   docker stack deploy --with-registry-auth --compose-file deploy/swarm/stack.yaml swoosh
+#
+# The nodes' own addresses are then a.example:8101, b.example:8102 and c.example:8103. CHORUS also needs helper.yaml,
+# whoosh.discover, and access for its agents: see docs/whoosh.md#prepare-for-chorus.
 #
 # Deploying a changed file restarts all changed nodes at the same time. To upgrade, update one service after the other.
 

@@ -158,8 +158,6 @@ def test_the_manual_says_how_a_node_starts_again_after_too_many_failures() -> No
     assert {"StartLimitIntervalSec=5min", "StartLimitBurst=5"} <= set(UNIT.read_text().splitlines())
     page = " ".join((ROOT / "docs" / "operations.md").read_text().split())
     assert "exited five times in five minutes stays down until `systemctl reset-failed swoosh@node-1`" in page
-    page = " ".join((ROOT / "docs" / "deploy.md").read_text().split())
-    assert "below `/root`, add `PYTHON=/usr/bin/python3`" in page
 
 
 # --- containers -------------------------------------------------------------------------------------------------------

@@ -13,14 +13,13 @@ import yaml
 
 from chaos.live.outside import DEPLOY
 from cluster import config
-from tests.docs.sections import read_section
 from tests.helpers.needs import needs, needs_linux
 from tests.helpers.terminal import swoosh
 
 pytestmark = needs("docker")
 
 STACK = DEPLOY / "swarm" / "stack.yaml"
-GUIDE = read_section("deploy.md", "Docker Swarm")
+GUIDE = STACK.read_text().partition("\n\n")[0]
 VARIABLES = {"SWOOSH_IMAGE": "r.example/swoosh", "SWOOSH_HAPROXY_IMAGE": "r.example/lb", "SWOOSH_NETWORK": "net"}
 NODES = ("node-1", "node-2", "node-3")
 

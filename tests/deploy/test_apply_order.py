@@ -1,0 +1,167 @@
+"""Runs apply.sh and the playbook's restarts, with the real probe, against stand-ins for the nodes and their supervisor.
+
+Like a real node, a restarted one answers before it is ready, and is ready only with a majority.
+"""
+
+import json
+import os
+import subprocess
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+
+from tests.deploy.directories import make_directory, prepare, read_yaml
+from tests.helpers.needs import needs
+
+pytestmark = [pytest.mark.system, pytest.mark.timeout(600), needs("curl")]
+
+NODES = ["node-1", "node-2", "node-3"]
+OTHERS = ["balancer", "helper", "backup"]
+DOCKER = """
+uninstall=uninstall
+prepare_platform() { :; }; record_revision() { :; }; list_services() { :; }; remove_unused_files() { :; }
+explain_failure() { :; }
+run_python() { "$PYTHON" "$@"; }
+list_containers() { ! systemctl is-active "$1" || echo "running $(cat "$1.digest" 2> /dev/null)"; }
+deploy() { systemctl restart "$1"; look_up "$1" "$digests" > "$1.digest"; }
+"""
+SYSTEMCTL = """#!/bin/sh
+for unit; do :; done
+case $1 in is-active | *restart) exec curl --silent --fail "$SUPERVISOR/$1/$unit" ;; esac
+"""
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        body = self.server.machines.respond(self.server.node, *self.path.split("/")[1:])
+        self.send_response(503 if body is None else 200)
+        self.end_headers()
+        self.wfile.write((body or "").encode())
+
+    def log_message(self, *_):
+        pass
+
+
+class Machines:
+    """All services run with outdated settings at first."""
+
+    def __init__(self, platform, folder):
+        self.states, self.after_restart = dict.fromkeys(NODES + OTHERS, "ready"), {}
+        self.restarts, self.fewest_ready = [], len(NODES)
+        self.servers = [HTTPServer(("127.0.0.1", 0), Handler) for _ in NODES]
+        for node, server in zip(NODES, self.servers, strict=True):
+            server.node, server.machines = node, self
+            threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        addresses = [f"127.0.0.1:{server.server_port}" for server in self.servers]
+        self.directory = make_directory(folder / "cluster", platform, addresses if platform == "systemd" else ())
+        self.cluster_id = json.loads((self.directory / "cluster.json").read_text())["cluster_id"]
+        (folder / "bin").mkdir()
+        (folder / "bin/systemctl").write_text(SYSTEMCTL)
+        (folder / "bin/systemctl").chmod(0o755)
+        self.variables = {"PATH": f"{folder}/bin:{os.environ['PATH']}", "SUPERVISOR": addresses[0], "LC_ALL": "C.UTF-8"}
+        generated, self.arguments = prepare(self.directory), []
+        if platform == "systemd":
+            self.confine_playbook(generated, folder)
+        else:
+            pairs = " ".join(map("=".join, zip(NODES, addresses, strict=True)))
+            (generated / "platform.sh").write_text(f"PYTHON={sys.executable}\naddresses='{pairs}'{DOCKER}")
+
+    def confine_playbook(self, generated, folder):
+        """Let it work below ``folder``, without root, and with nothing left to install."""
+        for path in generated.rglob("*.yaml"):
+            text = path.read_text().replace("/etc/", f"{folder}/etc/").replace("/opt/swoosh/", f"{folder}/opt/")
+            path.write_text(text)
+        variables = read_yaml(generated / "inventory.yaml")["all"]["vars"]
+        release = folder / variables["cluster_release"]
+        (release / "bin").mkdir(parents=True)
+        (release / "bin/python").symlink_to(sys.executable)
+        (release / "installed").touch()
+        (folder / "etc/systemd/system").mkdir(parents=True)
+        own = {
+            "ansible_become": False,
+            "ansible_python_interpreter": sys.executable,
+            "packages": [],
+            "cluster_services": [each | {"bundles": [], "unit_files": []} for each in variables["cluster_services"]],
+            "cluster_wheel": "w",
+        }
+        self.arguments = ["--connection", "local", "--extra-vars", json.dumps(own)]
+
+    def respond(self, node, verb, unit=""):
+        if verb == "health":
+            return self.report_health(node)
+        name = next((name for name in self.states if name in unit), "balancer")
+        if verb != "is-active":
+            self.restarts.append(name)
+            self.states[name] = self.after_restart.get(name, "catching up")
+            self.fewest_ready = min(self.fewest_ready, sum(self.states[each] == "ready" for each in NODES))
+        return None if self.states[name] == "down" else ""
+
+    def report_health(self, node):
+        state, report = self.states[node], {"node": node, "cluster_id": self.cluster_id}
+        if state in ("down", "empty"):
+            return None if state == "down" else json.dumps(report | {"empty_disk": {"store": "1"}})
+        if sum(self.states[each] in ("ready", "catching up") for each in NODES) < 2:
+            state = "no majority"
+        elif state == "catching up":
+            self.states[node] = "ready"
+        peers = [{"id": each} for each in NODES if each != node]
+        return json.dumps(report | {"missing": [] if state == "ready" else [state], "consensus": {"peers": peers}})
+
+    def apply(self, seconds=50, **variables):
+        """Return whether it has succeeded, and what it has restarted."""
+        self.restarts = []
+        done = subprocess.run(
+            ["sh", "generated/apply.sh", *self.arguments],
+            cwd=self.directory,
+            env=os.environ | self.variables | variables | {"WAIT_SECONDS": str(seconds)},
+            input="",
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        self.output = done.stdout + done.stderr
+        print(self.output)
+        return done.returncode == 0, self.restarts
+
+
+SYSTEMD = pytest.param("systemd", marks=needs("ansible-playbook"))
+
+
+@pytest.fixture(params=["swarm", pytest.param("systemd", marks=[*SYSTEMD.marks, pytest.mark.extended])])
+def machines(request, tmp_path):
+    made = Machines(request.param, tmp_path)
+    yield made
+    for server in made.servers:
+        server.shutdown()
+        server.server_close()
+
+
+@pytest.mark.parametrize("machines", ["swarm", SYSTEMD], indirect=True)
+def test_each_node_restarts_after_the_last_is_ready_and_only_once(machines):
+    assert machines.apply() == (True, ["node-1", "balancer", "node-2", "node-3", "helper", "backup"])
+    assert machines.fewest_ready == 2
+    assert machines.apply() == (True, [])
+
+
+def test_a_node_that_does_not_come_back_stops_every_apply_until_it_is_repaired(machines):
+    machines.after_restart["node-1"] = "cut off"
+    assert machines.apply(seconds=0) == (False, ["node-1"])
+    assert machines.apply(seconds=0) == (False, [])
+    assert "node-1 is not ready: cut off" in machines.output
+    machines.states["node-1"], machines.after_restart = "down", {}
+    assert machines.apply() == (True, ["node-1", "node-2", "balancer", "node-3", "helper", "backup"])
+    assert machines.fewest_ready == 2
+
+
+def test_a_cluster_that_is_down_or_waits_is_updated_without_becoming_ready(machines):
+    machines.states |= {"node-1": "down", "node-2": "empty"}
+    machines.after_restart = dict.fromkeys(NODES, "empty")
+    assert machines.apply() == (True, NODES + OTHERS)
+
+
+def test_another_cluster_is_left_running(machines):
+    machines.cluster_id = "another"
+    assert machines.apply() == (False, [])
+    assert "Another cluster still runs here" in machines.output
