@@ -6,6 +6,8 @@
 
 nodes=app.kubernetes.io/name=swoosh
 created=app.kubernetes.io/part-of=swoosh,app.kubernetes.io/managed-by=swoosh
+is_ready='{.metadata.deletionTimestamp}{.status.conditions[?(@.type=="Ready")].status}'
+obstacle='{.status.conditions[?(@.type=="PodScheduled")].message}{.status.containerStatuses[*].state.waiting.reason}'
 
 read_field() { kube get "$1" --ignore-not-found -o "jsonpath={$2}"; }
 
@@ -25,8 +27,7 @@ upgrade() {
 
 # Sets `ready` and `unready` to lists of pods, and `strategy` to OnDelete if a rollout would stop one more node.
 check_readiness() {
-  states=$(kube get pods -l $nodes -o \
-    'jsonpath={range .items[*]} {.metadata.name}={.metadata.deletionTimestamp}{.status.conditions[?(@.type=="Ready")].status}{end}')
+  states=$(kube get pods -l $nodes -o "jsonpath={range .items[*]} {.metadata.name}=$is_ready{end}")
   ready='' unready='' strategy=RollingUpdate
   for pod in $pods; do
     case $states in
@@ -37,27 +38,33 @@ check_readiness() {
 }
 
 ask() { kube exec "$1" -- curl -sk --noproxy '*' -m 5 "$scheme://127.0.0.1:8080$2" 2>/dev/null; }
+explain() { echo "$1 is not ready: $(ask "$1" /health/ready || echo "see \`kubectl describe pod $1\`")"; }
 
-# Waits until a pod has the new settings and its node responds, and says what holds it up.
-wait_until_live() {
-  deadline=$(($(date +%s) + 300)) told=''
-  until [ "$(read_field "pod/$1" .metadata.labels.controller-revision-hash)" = "$wanted" ] && ask "$1" /health/live >/dev/null; do
-    cause=$(read_field "pod/$1" '.status.conditions[?(@.type=="PodScheduled")].message}{..state.waiting.reason')
-    [ -z "$cause" ] || [ "$cause" = "$told" ] || echo "$1: $cause"
-    told=$cause
-    if [ "$cause" = CrashLoopBackOff ] && [ "$(read_field "pod/$1" .metadata.labels.controller-revision-hash)" = "$wanted" ]; then
-      kube logs "$1" | tail -n 5 >&2
-      fail "$1 does not start. Correct that, and apply again."
-    fi
-    [ "$(date +%s)" -lt $deadline ] || fail "$1 does not start; \`kubectl describe pod $1\` says why. Then apply again."
-    sleep 2
+# wait_for live|ready POD: waits until the pod has the change and is in that state, and says what holds it up.
+wait_for() {
+  deadline=$(($(date +%s) + 600)) told=''
+  while [ "$(date +%s)" -lt $deadline ]; do
+    state=$(kube get pod "$2" --ignore-not-found -o "jsonpath={.metadata.labels.controller-revision-hash} $is_ready $obstacle")
+    case $state in
+      "$wanted True "*) return ;;
+      "$wanted "*CrashLoopBackOff)
+        kube logs "$2" | tail -n 5 >&2
+        fail "$2 does not start. Correct that, and apply again." ;;
+      "$wanted "*)
+        cause=${state#* * }
+        [ "${cause:-$told}" = "$told" ] || echo "$2: $cause"
+        told=$cause
+        if [ "$1" = live ] && ask "$2" /health/live >/dev/null; then return; fi ;;
+    esac
+    sleep 3
   done
+  fail "The rollout has not got past $2; see \`kubectl get pods\` and \`swoosh status\`. Then apply again."
 }
 
 statefulset=$(chart template --show-only templates/nodes.yaml)
-check_readiness
 running_id=$(read_field statefulset/swoosh '.metadata.annotations.swoosh/cluster-id')
 if [ "${running_id:-$cluster_id}" != "$cluster_id" ]; then
+  check_readiness
   [ -z "$ready" ] || fail "The cluster $running_id still runs. Stop it with \`helm uninstall swoosh\`, which keeps its" \
     "volumes and backups, and apply again."
   kube delete statefulset swoosh --cascade=foreground --timeout 5m
@@ -78,6 +85,7 @@ if [ -n "$namespace" ] && found=$(read_field "namespace/$namespace" .metadata.na
 fi
 create configmap swoosh-revision --from-literal "revision=$revision"
 create_secrets
+check_readiness
 upgrade $strategy
 applied_strategy=$strategy
 wanted=$(read_field statefulset/swoosh .status.updateRevision)
@@ -87,15 +95,14 @@ if [ -n "$unready" ]; then
   for pod in $unready; do
     kube delete pods -l "$outdated" --field-selector "metadata.name=$pod" --wait=false >/dev/null
   done
-  for pod in $unready; do wait_until_live "$pod"; done
-  if ! ask "$pod" /health | grep -q '"empty_disk"'; then
-    kube wait pod "$pod" --for condition=Ready --timeout 20s >/dev/null 2>&1 && kube wait pod $unready --for condition=Ready --timeout 10s >/dev/null 2>&1 || true
-  fi
+  for pod in $unready; do wait_for live "$pod"; done
+  # A node with data may be ready in a moment, or it may wait for a person, as an empty one does.
+  ask "$pod" /health | grep -q '"empty_disk"' || kube wait pod $unready --for condition=Ready --timeout 20s >/dev/null 2>&1 || true
   check_readiness
 fi
 
 if [ -n "$unready" ]; then
-  for pod in $unready; do echo "$pod is not ready: $(ask "$pod" /health/ready)"; done
+  for pod in $unready; do explain "$pod"; done
   if [ -z "$(kube get pods -l "$outdated" -o name)" ]; then
     [ $applied_strategy = RollingUpdate ] || upgrade RollingUpdate
   elif [ $applied_strategy = RollingUpdate ]; then
@@ -108,8 +115,7 @@ fi
 
 [ $applied_strategy = RollingUpdate ] || upgrade RollingUpdate
 for pod in $(printf '%s\n' $pods | sort -t - -k 2nr); do
-  wait_until_live "$pod"
-  kube wait pod "$pod" --for condition=Ready --timeout 10m >/dev/null || fail "$pod is not ready: $(ask "$pod" /health/ready)"
+  wait_for ready "$pod"
   echo "$pod is up to date."
 done
 kube delete secrets -l $created --field-selector "$unused_secrets" >/dev/null

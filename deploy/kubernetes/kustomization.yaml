@@ -7,7 +7,8 @@
 #   kubectl rollout status statefulset/swoosh
 #   kubectl delete -k first-start      # so that a node that loses its disk cannot start from its first store
 #
-# Keep the directory cluster/ in a safe place; it has all private keys. See docs/deploy.md#kubernetes.
+# Keep the directory cluster/ in a safe place; it has all private keys.
+# For a new cluster, use the Helm chart (docs/deploy.md). docs/upgrades.md says how to move this one to it.
 
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

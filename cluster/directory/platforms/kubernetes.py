@@ -83,9 +83,15 @@ class Kubernetes(Platform):
             'context: "" # of kubectl; empty means the current one\n'
             'namespace: "" # empty means that of the context\n'
             f"endpoint: 127.0.0.1:{HTTP_PORT} # where you reach the cluster: a forwarded port, or the Service\n"
+            'persistence: {size: 20Gi, storageClass: ""} # of each node; choose it before the first apply\n'
+            'backup:\n  persistence: {size: 50Gi, storageClass: ""} # best a class that does not fail with the nodes\n'
+            "podAntiAffinity: hard # each node needs its own machine, and a drain a spare one; `soft` lets them share\n"
         )
         if deployment.is_converted:
-            text += "networkPolicy: {enabled: false} # leaves your present policy as it is\n"
+            text += (
+                "networkPolicy: {enabled: false} # leaves your present policy as it is\n"
+                "# If you have changed nodes.yaml, repeat that here: storage, resources, placement, variables.\n"
+            )
         return text
 
     def find_endpoint(self, directory: Path, nodes: Sequence[NodeLocation]) -> Address:

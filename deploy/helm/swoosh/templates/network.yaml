@@ -36,14 +36,14 @@ spec:
   podSelector: {matchLabels: {app.kubernetes.io/name: swoosh}}
   policyTypes: [Ingress{{ if .Values.networkPolicy.egress }}, Egress{{ end }}]
   ingress:
-    - ports: [{port: members}]
-      from: [{podSelector: {matchLabels: {app.kubernetes.io/name: swoosh}}}]
     - ports: [{port: http}]
       {{- with .Values.networkPolicy.from }}
       from:
         - podSelector: {matchLabels: {app.kubernetes.io/part-of: swoosh}}
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    - ports: [{port: members}]
+      from: [{podSelector: {matchLabels: {app.kubernetes.io/name: swoosh}}}]
   {{- with .Values.networkPolicy.egress }}
   egress:
     - to: [{podSelector: {matchLabels: {app.kubernetes.io/name: swoosh}}}]
