@@ -76,7 +76,7 @@ def convert(
     with exit_on_directory_error():
         directory = open_directory(path)
         if isinstance(directory, PlatformDirectory):
-            if directory.summary.platform != platform:
+            if directory.summary.platform != platform or not directory.is_converted:
                 exit_with_error(f"{path} is for {directory.summary.platform} already")
             if directory.summary.conversion is not Conversion.BEGUN:
                 _prepare_and_advise(directory)

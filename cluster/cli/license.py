@@ -73,6 +73,8 @@ def new(
         if cluster_id not in (None, directory.cluster_id):
             raise click.UsageError(f"{path} belongs to {directory.cluster_id}; leave out --cluster-id")
         if not key or click.get_current_context().get_parameter_source("key") is not ParameterSource.COMMANDLINE:
+            if not exists(path / PROVIDER_KEY_FILE):
+                exit_with_error(f"there is no {path / PROVIDER_KEY_FILE}; name a license provider's key with --key")
             key = Key.load(path / PROVIDER_KEY_FILE)
         token = prefer_given_token(token, directory.load_admin_key() if exists(path / ADMIN_KEY_FILE) else key)
         connection = replace(connection, endpoints=choose_endpoints(connection, directory), token=token)

@@ -17,9 +17,9 @@ from cryptography import x509
 from cluster.config import Misconfigured, NodeConfig, format_address
 from cluster.config.reader import read_toml
 from cluster.directory.config_text import iter_toml_strings
-from cluster.directory.files import BACKUP_FOLDER, CONFIG_FILE_NAME, CONFIG_FOLDER, HELPER_FOLDER
+from cluster.directory.files import BACKUP_FOLDER, CONFIG_FILE_NAME, CONFIG_FOLDER, HELPER_FOLDER, SHARED_CONFIG_FILE
 from cluster.directory.licenses import read_license
-from cluster.directory.platform_directory import APPLY_FILE, PREVIOUS_FOLDER, PlatformDirectory
+from cluster.directory.platform_directory import APPLY_FILE, NODE_FILE_NAMES, PREVIOUS_FOLDER, PlatformDirectory
 from cluster.directory.platforms.platform import GENERATED_FOLDER, NodeLocation, Platform
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists, is_file
@@ -56,6 +56,7 @@ class CheckedConfig(NamedTuple):
 
 def check_directory(directory: PlatformDirectory, clock: Clock) -> CheckedConfig:
     """Raise Misconfigured unless every node could start with the files that it will get."""
+    _check_is_complete(directory)
     _raise_problems(*_find_plain_secrets(directory))
     strings = dict(iter_toml_strings(read_toml(directory.config_path)))
     _raise_problems(*_find_layout_problems(directory, strings))
@@ -103,6 +104,13 @@ def map_keys_to_files(path: Path, config: NodeConfig) -> dict[str, str]:
 def _raise_problems(*problems: str) -> None:
     if problems:
         raise Misconfigured("\n".join(problems))
+
+
+def _check_is_complete(directory: PlatformDirectory) -> None:
+    own = (f"{node}/{name}" for node in directory.names for name in NODE_FILE_NAMES)
+    needed = (SHARED_CONFIG_FILE, directory.platform.settings_file, *own)
+    if missing := [name for name in needed if not exists(directory.path / name)]:
+        raise Misconfigured(f"{directory.path} lacks {', '.join(missing)}; put that back from your copy of it")
 
 
 def _find_plain_secrets(directory: PlatformDirectory) -> Iterator[str]:

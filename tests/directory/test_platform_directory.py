@@ -110,8 +110,14 @@ def test_a_wrong_configuration_gets_no_revision(directory, table, key, value, sa
     assert len(json.loads((directory.path / "revisions.json").read_text())) == 1
 
 
-def test_the_folder_of_another_node_is_refused(directory):
-    shutil.copytree(directory.path / "node-1", directory.path / "node-3", dirs_exist_ok=True)
+def test_a_new_directory_is_not_converted(directory):
+    assert "is for kubernetes already" in run_command("convert", directory.path, "--for", "kubernetes", code=1)
+
+
+def test_a_node_needs_its_own_folder(directory):
+    shutil.rmtree(directory.path / "node-3")
+    assert "lacks node-3/age.key" in run_command("prepare", directory.path, code=1)
+    shutil.copytree(directory.path / "node-1", directory.path / "node-3")
     assert "is not the key of node-3" in run_command("prepare", directory.path, code=1)
 
 
