@@ -157,7 +157,7 @@ def pin_loopback_endpoints(endpoints: Iterable[str], known: Iterable[str]) -> tu
 
     def is_forwarded(url: str) -> bool:
         is_unpinned = url.startswith("https://") and not pins.extract_pin(url)
-        return is_unpinned and is_plain_loopback_url(url.replace("https", "http", 1))
+        return is_unpinned and is_plain_loopback_url(_normalize_endpoint(url).replace("https", "http", 1))
 
     return tuple(pins.add_pin(url, pin) if pin and is_forwarded(url) else url for url in endpoints)
 
