@@ -19,10 +19,11 @@
       when: inventory_hostname == ansible_play_hosts[0]
 
 - name: Remove what is no longer needed
-  hosts: cluster_machines:previous_machines
+  hosts: cluster_machines:finished_machines
   become: true
   gather_facts: false
-  ignore_unreachable: true
+  ignore_unreachable: "{{ 'uninstall' not in ansible_run_tags }}"
   tags: [uninstall]
   tasks:
     - ansible.builtin.import_tasks: tasks/remove.yaml
+      when: inventory_hostname in groups.finished_machines or 'uninstall' in ansible_run_tags

@@ -53,11 +53,11 @@ record_revision
 
 # Nodes that do not serve come first, since the others may wait for them.
 for node in $down; do echo "Starting $node"; deploy "$node"; done
-[ -n "$ready" ] && [ "${ALLOW_OUTAGE:-}" = 1 ] || for node in $down; do wait_for "$node"; done
 for node in $unready; do
     update "$node"
     probe live "$node" "$seconds" || give_up "$node"
 done
+[ "${ALLOW_OUTAGE:-}" = 1 ] || for node in $down; do wait_for "$node"; done
 
 for node in $ready; do
     echo "Checking that the other members are ready, before $node restarts"

@@ -3,7 +3,11 @@ uninstall="docker stack rm $name"
 revision_kind=config
 stack=com.docker.stack.namespace=$name
 
-deploy() { docker stack deploy --with-registry-auth --compose-file "generated/stack/$1.yaml" "$name" > /dev/null; }
+deploy() {
+    detach=$(docker stack deploy --help | grep -o -e --detach || true) # older clients lack the option, and always detach
+    docker stack deploy $detach --with-registry-auth --compose-file "generated/stack/$1.yaml" "$name" > /dev/null
+}
+
 remove_service() { docker service rm "${name}_$1" > /dev/null; }
 
 list_services() {

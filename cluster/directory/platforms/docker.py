@@ -159,6 +159,7 @@ def _define_balancer(cluster: ClusterDescription, settings: DockerSettings, bund
     definition = {
         "entrypoint": ["haproxy", "-W", "-db"],
         "command": ["-f", f"{CONFIG_PATH}/haproxy.cfg"],
+        "working_dir": "/",
         "ports": [{"target": HTTP_PORT, "published": settings.port}],
         "volumes": [{"type": "tmpfs", "target": DATA_PATH}],  # or each container would leave an unnamed volume behind
         "healthcheck": _define_health_check(cluster, HTTP_PORT),  # a restart does not help while the nodes are down

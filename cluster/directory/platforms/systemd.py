@@ -109,8 +109,8 @@ all:
       # Your commands call this host. Best is a name in DNS with the addresses of all load balancers.
       host: {quote_yaml(machines[0])}
 
-      # These run the helper, and thus the projects' checks. The files in helper/ are in its folder %d, and those like
-      # .gitconfig also in its home.
+      # These run the helper, and thus the projects' checks. Files in helper/ like .gitconfig are copied to its home,
+      # /var/lib/swoosh-helper. Name others as %d/FILE.
       helpers: {quote_yaml(machines[-1:])}
       helper_options: [--sandbox, strict]
 
@@ -148,7 +148,7 @@ all:
             "cluster_services": [_describe_service(each) for each in services],
         }
         machines = dict.fromkeys(each.machine for each in services)
-        groups = {"cluster_machines": {"hosts": machines}, "previous_machines": None}
+        groups = {"cluster_machines": {"hosts": machines}, "finished_machines": None}
         return {
             **files,
             **release_files,
@@ -238,8 +238,11 @@ def _locate(bundle: Bundle) -> str:
 
 
 def _render_start(command: str, keys: Bundle) -> list[str]:
-    """Return the lines that replace a unit's command and credentials."""
-    credentials = (f"LoadCredential={file}:{_locate(keys)}/{file}" for file in keys.files)
+    """Return the lines that replace a unit's command and credentials.
+
+    Files such as `.git-credentials` are left out, since the helper's sandbox hides them only in its home.
+    """
+    credentials = (f"LoadCredential={file}:{_locate(keys)}/{file}" for file in keys.files if not file.startswith("."))
     return ["ExecStart=", f"ExecStart={command}", "LoadCredential=", *credentials]
 
 

@@ -47,11 +47,14 @@
   loop: "{{ unready + ready[:1] + balancers + ready[1:] + others }}"
   loop_control: {loop_var: service, label: "{{ service.name }}"}
 
-- name: Find the machines of earlier runs
+- name: Find the machines that are up to date, and those that have left the cluster
   ansible.builtin.add_host:
-    name: "{{ item.split()[1] }}"
-    groups: previous_machines
-  loop: "{{ ansible_play_hosts | map('extract', hostvars, ['present', 'stdout_lines']) | flatten | select('match', 'machine ') | unique | list }}"
+    name: "{{ item }}"
+    groups: finished_machines
+  vars:
+    lines: "{{ ansible_play_hosts | map('extract', hostvars, ['present', 'stdout_lines']) | flatten }}"
+    previous: "{{ lines | select('match', 'machine ') | map('replace', 'machine ', '') | list }}"
+  loop: "{{ ansible_play_hosts + previous | difference(groups.cluster_machines) }}"
   changed_when: false
 
 - name: Warn
