@@ -279,7 +279,7 @@ PLACES = (
             "cluster/telemetry/traces.py",
             "cluster/storage/disk_usage.py",
             *("cluster/telemetry/logs.py", "cluster/runtime/system.py", "cluster/storage/purge.py", CHAOS),
-            "cluster/storage/archive.py",
+            *("cluster/storage/archive.py", "cluster/integrity/empty_disk.py"),
         ),
         advice="stay on the loop in small slices, or start a process; the simulation cannot replay a thread",
     ),
