@@ -22,7 +22,7 @@ kube wait pod swoosh-fetch --for condition=Ready --timeout 3m >/dev/null ||
 if [ "$1" = store ]; then
   draft=$(mktemp -d "${2%/}.XXXXXX")
   kube exec swoosh-fetch -- tar -c -C /volume/node . >"$draft/.tar"
-  tar -x -f "$draft/.tar" -C "$draft"
+  tar -x --no-same-owner --no-same-permissions -f "$draft/.tar" -C "$draft"
   rm "$draft/.tar"
 else
   names=$(kube exec swoosh-fetch -- sh -c 'cd /volume && ls -t -- */*.tar.gz') || fail "The volume has no backup."

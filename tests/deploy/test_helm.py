@@ -160,6 +160,7 @@ def test_the_defaults_keep_nodes_apart_and_volumes_as_released(directory):
     nodes = objects["StatefulSet", "swoosh"]["spec"]
     released = next(yaml.safe_load_all((ROOT / "deploy/kubernetes/nodes.yaml").read_text()))["spec"]
     pod, released_pod = nodes.pop("template")["spec"], released.pop("template")["spec"]
+    assert nodes["updateStrategy"].pop("rollingUpdate") == {"partition": 0}
     assert nodes == released
     assert pod["containers"][0]["volumeMounts"][0] == released_pod["containers"][0]["volumeMounts"][0]
     assert pod["containers"][0]["image"] == "registry.example:5000/swoosh:1.10"

@@ -23,7 +23,12 @@ spec:
   replicas: {{ $cluster.replicas }}
   ordinals: {start: {{ $cluster.firstOrdinal }}}
   podManagementPolicy: Parallel # a node is ready only once a majority runs
-  updateStrategy: {type: {{ $cluster.updateStrategy | default "RollingUpdate" }}}
+  {{- if eq ($cluster.updateStrategy | default "") "OnDelete" }}
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  {{- else }}
+  # Without a partition, a deleted pod that the rollout has not reached returns with the old settings.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
+  {{- end }}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector: {matchLabels: {app.kubernetes.io/name: swoosh}}
   volumeClaimTemplates:
