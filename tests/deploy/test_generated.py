@@ -8,13 +8,18 @@ import ssl
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from importlib.metadata import Distribution, version
+from io import BytesIO
 from pathlib import Path
+from zipfile import ZipFile
 
 import jsonschema  # type: ignore[import-untyped]
 import pytest
 import trustme
 
 from cluster.chaos.programs import find_free_port
+from cluster.directory.platforms.platform import find_deploy_path
+from cluster.directory.platforms.wheel import pack_wheel, render_constraints
 from tests.deploy.directories import add_tls, edit, make_directory, prepare, read_yaml
 from tests.helpers.needs import needs, needs_linux
 from tests.helpers.terminal import swoosh
@@ -169,3 +174,35 @@ def test_the_load_balancer_follows_the_nodes_tls(tmp_path, plain_http, is_ours):
         finally:
             haproxy.kill()
             node.shutdown()
+
+
+def test_the_installed_release_is_packed_without_what_its_installer_has_added(tmp_path):
+    own = ["cluster/a.py", "swoosh-1.dist-info/METADATA"]
+    added = ["../bin/swoosh", "cluster/__pycache__/a.pyc", "swoosh-1.dist-info/direct_url.json"]
+    for name in own + added:
+        (tmp_path / "lib" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "lib" / name).write_text(
+            "Name: swoosh\nVersion: 1\nRequires-Dist: rich>=1\nRequires-Dist: absent\n"
+        )
+    record = tmp_path / "lib/swoosh-1.dist-info/RECORD"
+    record.write_text("".join(f"{name},sha256=x,1\n" for name in own + added))
+    installed = Distribution.at(record.parent)
+    name, content = pack_wheel(installed)
+    assert name == "swoosh-1-py3-none-any.whl"
+    assert ZipFile(BytesIO(content)).namelist() == [*own, "swoosh-1.dist-info/RECORD"]
+    assert f"mdurl=={version('mdurl')}" in render_constraints(installed).decode(), "rich needs it, indirectly"
+
+
+@needs_linux
+def test_a_container_retries_a_failed_backup_and_then_waits_for_the_night(tmp_path):
+    programs = {
+        "swoosh": "echo save >> calls; [ -e failed ] || { touch failed; exit 1; }",
+        "sleep": "echo sleep >> calls; case $(wc -l < calls) in 5) touch -d -2days b.finished;; 7) kill $PPID ;; esac",
+        "date": 'if [ "$1" = -r ]; then exec /bin/date "$@"; else exec /bin/date -r date +%s; fi',  # time stands still
+    }
+    for name, text in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tmp_path / name).chmod(0o755)
+    variables = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    subprocess.run(["sh", find_deploy_path("apply/backup.sh"), "b"], cwd=tmp_path, env=variables, check=False)
+    assert (tmp_path / "calls").read_text().split() == ["save", "sleep", "save", "sleep", "sleep", "save", "sleep"]
