@@ -29,7 +29,7 @@ from swoosh.client.transport import RequestNotSent, ResponseLost, Transport
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.genesis import Genesis
 
-PAUSE_SECONDS, REQUEST_SECONDS, PROGRESS_SECONDS = 0.25, 15.0, 5.0
+PAUSE_SECONDS, REQUEST_SECONDS, PROGRESS_SECONDS, REMINDER_SECONDS = 0.25, 15.0, 5.0, 60.0
 PIECE_BYTES = 180 << 10
 """In Base64, this much of a backup still fits into a request that one node passes on to another."""
 WAYS_ON = (
@@ -199,7 +199,7 @@ class Bootstrapper:
                     answer, has_ordered = await self._send_next_order(node, bootstrap, status), True
                     continue
                 if self.backup:
-                    self._report_progress(node, "has all data, checks it, and makes its store")
+                    self._report_progress(node, "is checking the data and making its store, which can take minutes")
             await self.clock.sleep(PAUSE_SECONDS)
             answer = await self._fetch_health(node)
 
@@ -218,9 +218,9 @@ class Bootstrapper:
         return await self._request(node, BOOTSTRAP_PATH, EmptyDiskStatus, body)
 
     def _report_progress(self, node: str, text: str) -> None:
-        """Report news about a node, but at most once in a few seconds."""
+        """Report on a node at most once in a few seconds, and without news only once in a minute."""
         now, last = self.clock.monotonic(), self._last_reports.get(node)
-        if last is None or (text != last[1] and now - last[0] >= PROGRESS_SECONDS):
+        if last is None or now - last[0] >= (REMINDER_SECONDS if text == last[1] else PROGRESS_SECONDS):
             self._last_reports[node] = (now, text)
             self.report(f"{node}: {text}")
 
