@@ -19,7 +19,10 @@ create() {
 }
 
 upgrade() {
-  force=$(helm upgrade --help | grep -o -e --force-conflicts | head -n 1) # since Helm 4
+  case $(helm version --short) in
+    v3.*) force='' ;;
+    *) force='--server-side=true --force-conflicts' ;; # takes back fields that kubectl has set, as Helm 3 does
+  esac
   chart upgrade --install --take-ownership $force --set "cluster.updateStrategy=$1" >/dev/null
   generation=$(read_field statefulset/swoosh .metadata.generation)
   kube wait statefulset/swoosh --for "jsonpath={.status.observedGeneration}=$generation" --timeout 2m >/dev/null
