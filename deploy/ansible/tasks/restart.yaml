@@ -2,6 +2,7 @@
 - name: Wait for all members (unless ALLOW_OUTAGE=1), before restarting {{ service.name }}
   ansible.builtin.command:
     argv: "{{ probe + ['dispensable', service.node, seconds | string] + cluster }}"
+    stdin: "{{ lookup('file', 'probe.py') }}"
   delegate_to: "{{ prober }}"
   changed_when: false
   when: service in ready and lookup('env', 'ALLOW_OUTAGE') != '1'
@@ -24,6 +25,7 @@
 - name: Wait until it is back; if it is not, see journalctl -u {{ service.name }}
   ansible.builtin.command:
     argv: "{{ probe + ['ready' if service in ready else 'live', service.node, seconds | string] + cluster }}"
+    stdin: "{{ lookup('file', 'probe.py') }}"
   delegate_to: "{{ prober }}"
   changed_when: false
   when: service.node is not none

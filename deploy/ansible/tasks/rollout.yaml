@@ -4,7 +4,7 @@
     all_outdated: "{{ ansible_play_hosts | map('extract', hostvars, 'outdated') | flatten }}"
     all_down: "{{ ansible_play_hosts | map('extract', hostvars, 'down') | flatten }}"
     seconds: "{{ lookup('env', 'WAIT_SECONDS') or 300 }}"
-    probe: ["{{ cluster_release }}/bin/python", -c, "{{ lookup('file', 'probe.py') }}"]
+    probe: ["{{ cluster_release }}/bin/python", "-"]
     cluster: "{{ [cluster_id] + cluster_addresses }}"
     # A load balancer's machine can reach all nodes.
     prober: "{{ swoosh.balancers | select('in', ansible_play_hosts) | first | default(inventory_hostname) }}"
@@ -12,6 +12,7 @@
 - name: Ask which of those nodes are ready
   ansible.builtin.command:
     argv: "{{ probe + ['ready', item.node, (seconds | int // 60) | string] + cluster }}"
+    stdin: "{{ lookup('file', 'probe.py') }}"
   delegate_to: "{{ prober }}"
   loop: "{{ all_outdated | selectattr('node') | reject('in', all_down) | list }}"
   loop_control: {label: "{{ item.node }}"}
