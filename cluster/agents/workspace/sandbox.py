@@ -57,7 +57,12 @@ _PACKAGED_BROWSER_PROFILES = (
     *(f".var/app/{name}" for name in ("org.mozilla.firefox", "org.chromium.Chromium", "com.google.Chrome")),
     *(f".var/app/{name}" for name in ("com.brave.Browser", "com.microsoft.Edge")),
 )
-_CLUSTER_SECRET_GLOBS = ("keys", "ca.key", "offline.key", "node-[0-9]*")
+_CLUSTER_SECRET_NAMES = ("keys", "ca.key", "offline.key")
+_SECRET_FOLDER_MARKERS = ("*/swoosh.toml", "*/age.key", "helper/helper.pem", "backup/backup.pem", "previous/swoosh-*")
+"""A folder of a cluster's directory is hidden if it has one of these.
+
+Nothing short-lived, such as a PID file, may be hidden: if it is gone by then, bubblewrap creates it again, read-only.
+"""
 _SIGNALS_IGNORED_BY_WRAPPER = "TERM,INT"
 _UNPRIVILEGED_USER_ID = "1000"
 _NO_SANDBOX_WARNING = "Agents and checks can then change your checkout and your git settings, and read your keys."
@@ -333,8 +338,9 @@ def _list_secret_paths_for_key_file(path: Path) -> Iterator[Path]:
     if not is_dir(path):
         yield path
         directory = path.parent.parent
-    if is_dir(path) or exists(directory / "genesis.json"):
-        yield from (each for pattern in _CLUSTER_SECRET_GLOBS for each in directory.glob(pattern))
+    if is_dir(path) or exists(directory / "genesis.json") or exists(directory / "config" / "genesis.json"):
+        yield from (directory / name for name in _CLUSTER_SECRET_NAMES)
+        yield from (each.parent for pattern in _SECRET_FOLDER_MARKERS for each in directory.glob(pattern))
 
 
 def _list_browser_profiles() -> Iterator[Path]:
