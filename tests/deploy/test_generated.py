@@ -53,6 +53,12 @@ def test_no_generated_file_has_a_secret_and_no_script_begins_a_cluster(secured):
             run("sh", "-n", path)
 
 
+def test_under_docker_the_load_balancer_starts_without_waiting_for_names(secured):
+    assert [name for name, path in secured.items() if "libc" in (path / "balancer/haproxy.cfg").read_text()] == [
+        "systemd"
+    ]
+
+
 def test_under_compose_each_service_has_its_own_disk_and_keys(secured):
     compose = read_yaml(secured["compose"] / "compose.yaml")
     jsonschema.validate(compose, json.loads((Path(__file__).parent / "compose-spec.json").read_text()))

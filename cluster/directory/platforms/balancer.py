@@ -31,10 +31,14 @@ _TRUSTED_FOR_SERVERS = bytes.fromhex("300c300a06082b06010505070301")
 
 
 def render_balancer(
-    cluster: ClusterDescription, nodes: Mapping[str, Address], port: int
+    cluster: ClusterDescription, nodes: Mapping[str, Address], port: int, *, is_in_docker: bool = False
 ) -> tuple[Bundle, dict[str, bytes]]:
     """Return the bundle of a HAProxy that listens on ``port``, and that bundle's files by path in `generated/`."""
     files, key = _render_files(cluster, nodes, port), None
+    if is_in_docker:
+        # Docker passes an absent node's name on to other name servers. If those are silent, libc delays the start by
+        # minutes. HAProxy's own resolver works in the background.
+        files["haproxy.cfg"] = files["haproxy.cfg"].replace(b"init-addr last,libc,none", b"init-addr none")
     if cluster.has_tls:
         key = UnsealedFile(
             "callers.pem.key",  # HAProxy looks for this beside the certificate

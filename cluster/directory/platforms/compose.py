@@ -50,7 +50,7 @@ class Compose(Platform):
     def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
         settings = read_settings(cluster.directory / self.settings_file, DockerSettings)
         nodes = {each.location.name: (_build_alias(each.location), each.location.http[1]) for each in cluster.nodes}
-        balancer, files = render_balancer(cluster, nodes, HTTP_PORT)
+        balancer, files = render_balancer(cluster, nodes, HTTP_PORT, is_in_docker=True)
         services = [
             replace(each, name=each.node.peer[0]) if each.node else each
             for each in docker.define_services(cluster, settings, balancer)

@@ -84,7 +84,9 @@ node_ports: {quote_yaml(ports)}
         docker.check_service_names(cluster, "node_ports", settings.node_ports)
         nodes = [each.location for each in cluster.nodes]
         machines = {node.name: node.machine for node in nodes if node.machine} | settings.machines
-        balancer, files = render_balancer(cluster, {node.name: node.http for node in nodes}, HTTP_PORT)
+        balancer, files = render_balancer(
+            cluster, {node.name: node.http for node in nodes}, HTTP_PORT, is_in_docker=True
+        )
         services = docker.define_services(cluster, settings, balancer)
         definitions = {each.name: _define_service(each, settings, machines.get(each.name)) for each in services}
         for each in services:
