@@ -40,6 +40,17 @@ check_readiness() {
   done
 }
 
+# Takes the pods out of `unready` that had only missed a probe or lost their leader. They must restart one at a time.
+forget_recovered_pods() {
+  kube wait pods -l "$outdated" --for condition=Ready --timeout 20s >/dev/null 2>&1 || true
+  still_unready=''
+  for pod in $unready; do
+    state=$(kube get pod "$pod" --ignore-not-found -o "jsonpath=$is_ready")
+    [ "$state" = True ] || still_unready="$still_unready $pod"
+  done
+  unready=$still_unready
+}
+
 ask() { kube exec "$1" -- curl -sk --noproxy '*' -m 5 "$scheme://127.0.0.1:8080$2" 2>/dev/null; }
 explain() { echo "$1 is not ready: $(ask "$1" /health/ready || echo "see \`kubectl describe pod $1\`")"; }
 
@@ -94,6 +105,7 @@ applied_strategy=$strategy
 wanted=$(read_field statefulset/swoosh .status.updateRevision)
 outdated="$nodes,controller-revision-hash!=$wanted"
 
+[ -z "$unready" ] || forget_recovered_pods
 if [ -n "$unready" ]; then
   for pod in $unready; do
     kube delete pods -l "$outdated" --field-selector "metadata.name=$pod" --wait=false >/dev/null
