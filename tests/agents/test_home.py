@@ -14,7 +14,7 @@ from cluster.agents.interfaces import SandboxMode
 from cluster.agents.runner.pool import PoolOptions
 from cluster.agents.runner.start import run_agents
 from cluster.runtime.randomness import SystemEntropy
-from swoosh.client import Board, Key
+from swoosh.client import Board, Key, Unavailable
 from swoosh.read_tokens import create_read_token
 from tests.helpers.desk import Desk
 from tests.helpers.full_disk import synced
@@ -89,6 +89,21 @@ async def test_agents_begin_with_no_remote_that_does_not_exist(tmp_path: Path) -
         )
         with pytest.raises(GitError, match="'orign' does not appear to be a git repository"):
             await run_agents(await find_repository_home(repository.path), [], PoolOptions(), SandboxMode.OFF, print)
+
+
+@pytest.mark.parametrize("has_own_nodes", [True, False])
+async def test_swoosh_up_is_advised_only_where_it_starts_the_cluster(tmp_path, monkeypatch, has_own_nodes):
+    monkeypatch.setattr("cluster.agents.runner.start.CONNECT_TIMEOUT_SECONDS", 0.1)
+    repository = Repository(tmp_path / "atlas")
+    repository.commit({"readme": "hello\n"})
+    home = await find_repository_home(repository.path)
+    async with listening(Desk()) as url:
+        home.store_cluster_membership(ClusterMembershipFile((url,), "atlas"), Key.generate())
+    if has_own_nodes:
+        home.nodes_folder.mkdir()
+    with pytest.raises(Unavailable) as raised:
+        await run_agents(home, [], PoolOptions(), SandboxMode.OFF, print)
+    assert ("`swoosh up`" in str(raised.value)) == has_own_nodes
 
 
 async def test_agents_of_two_machines_have_different_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

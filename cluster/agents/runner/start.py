@@ -33,6 +33,7 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.teardown import Teardowns
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import exists
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends_then_cancel_in_order
 from swoosh.client import Board, Client, ClientError, Policy, Unavailable
@@ -108,6 +109,8 @@ async def run_agents(
         try:
             board = (await shared.view.read(person, member.project)).board
         except Unavailable:
+            if not exists(home.nodes_folder):  # the cluster runs elsewhere
+                raise
             where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
             raise Unavailable(f"{where}; start it with `swoosh up`") from None
         watching = (shared.relay_board_changes(person, member.project, clock), memory.sample_memory_periodically(clock))
