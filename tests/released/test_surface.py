@@ -13,9 +13,6 @@ import pytest
 
 from tests.released.surface import NEEDS, PARTS, Part, recorded
 
-CHANGED_ON_PURPOSE = {"`swoosh license new` lost `--days by default: 365`"}
-"""A self-issued license no longer ends unless its owner asks for that. It is valid whenever the released one was."""
-
 
 def broken(released: Part, today: Part) -> Iterator[str]:
     """What of the release does not hold any more."""
@@ -32,7 +29,7 @@ def broken(released: Part, today: Part) -> Iterator[str]:
 def test_the_release_still_holds(part: str) -> None:
     released = recorded(part)
     assert released
-    found = [f"{part}: {what}" for what in broken(released, PARTS[part]()) if what not in CHANGED_ON_PURPOSE]
+    found = [f"{part}: {what}" for what in broken(released, PARTS[part]())]
     if found:
         pytest.fail("\n".join(found), pytrace=False)
 
