@@ -255,7 +255,7 @@ class ClusterHealthSurvey:
                 applied = consensus["last_applied"]
                 role = "waiting" if "empty_disk" in report else consensus["role"]
                 log = (role, consensus["term"], consensus["commit_index"], applied, newest - applied)
-                details, problem = report, problem or report.get("reason")
+                details, problem = report, report["reason"] if role == "waiting" else problem or report.get("reason")
             elif is_reached and member.get("role", "unknown") != "unknown":
                 log = tuple(member[name] for name in ("role", "term", "commit_index", "applied_index", "lag"))
             else:

@@ -136,6 +136,7 @@ def print_cluster_status(found: ClusterHealthSurvey, *, as_json: bool = False) -
     if found.overall_health is ClusterHealth.NO_LEADER:
         missing = f": {', '.join(found.unreachable_members)} cannot be reached" if found.unreachable_members else " yet"
         print_message(f"NO MAJORITY{missing}. Nothing can be written until a majority of the members is connected.")
+        print_message("If their disks are empty or lost, see docs/recovery.md.")
     if found.overall_health is ClusterHealth.UNREACHABLE:
         click.echo("leader: unknown, because no member responds")
         return

@@ -94,6 +94,7 @@ def test_the_six_tasks_and_their_bad_input(platform, tmp_path):
     platform.disks["node-3"] = tmp_path / "not-mounted"
     platform.apply()
     assert "swoosh restore" in run_command("bootstrap", path, code=1)
+    platform.wait_for(lambda: "If most disks are lost" in swoosh("status", "--cluster", path).output)
     assert not (tmp_path / "not-mounted" / "store").exists()
     platform.kill("node-3")
     platform.disks.clear()
