@@ -46,7 +46,11 @@ def license() -> None:
 @click.argument("path", type=click.Path(path_type=Path))
 @click.option("--cluster-id", help="If PATH is a file: the cluster's id, as in swoosh.toml and cluster.json.")
 @click.option("--days", type=click.IntRange(min=1), help="Let the license end after this many days. Default: never.")
-@create_key_option("The key of a license provider, if not PATH/keys/provider.pem", required=False, known=False)
+@create_key_option(
+    "A license provider's key, if not PATH/keys/provider.pem or, for a file, that of --cluster",
+    required=False,
+    known=False,
+)
 @add_endpoint_options
 @add_credential_options
 def new(

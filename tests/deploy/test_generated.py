@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 import ssl
 import subprocess
@@ -74,7 +75,8 @@ def test_under_compose_each_service_has_its_own_disk_and_keys(secured):
 @needs("docker")
 def test_docker_reads_the_stack_and_keys_are_secrets_of_one_service(secured, tmp_path):
     variables = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "DOCKER_HOST": f"unix://{tmp_path}/none"}
-    commands = dict(re.findall(r"create_file \w+ (\S+) '(.*)'", (secured["swarm"] / "cluster.sh").read_text()))
+    calls = re.findall(r"create_file \w+ (.*)", (secured["swarm"] / "cluster.sh").read_text())
+    commands = dict(map(shlex.split, calls))
     for name in ("node-2", "swoosh", "helper", "backup"):
         path = secured["swarm"] / f"stack/{name}.yaml"
         run("docker", "stack", "config", "--compose-file", path, env=variables)
