@@ -13,6 +13,7 @@ from cluster.agents.receipts.registry import IdentityCache
 from cluster.http.app import build_public_app
 from cluster.http.authorisation import UndeclaredRouteError
 from cluster.http.open_streams import RECHECK_SECONDS
+from cluster.node.settings_report import SettingsReport
 from cluster.proposals.admission import AdmissionChecker
 from cluster.providers.hmmm_votes import PROPOSAL_MESSAGE_TYPE
 from cluster.runtime.clock import ManualClock
@@ -50,7 +51,9 @@ UNLIMITED = ("reader", "helper", "admin", "read token", "service token", "JWT")
 
 
 @pytest.fixture
-def desk():
+def desk(monkeypatch):
+    """This node has no files, so its settings are a text that no limited caller may see."""
+    monkeypatch.setattr("cluster.http.admin.build_settings_report", lambda _: SettingsReport({"a": PLANTED}, {}))
     return TwoTeams()
 
 

@@ -84,7 +84,7 @@ async def test_a_backup_goes_on_if_its_orders_first_reach_a_node_that_is_cut_off
 
     async with RawTestServer(balance) as balancer:
         await commands_at(cluster, balancer.make_url(""))("snapshot", "save", tmp_path / "backup.snap", signed=True)
-    assert refused == ["/admin/snapshot", "/admin/backup"] and (tmp_path / "backup.snap").exists()
+    assert refused == ["/admin/snapshot", "/admin/backup", "/transition"] and (tmp_path / "backup.snap").exists()
 
 
 def test_loading_aiohttp_does_not_count_against_a_nodes_time_to_respond():
