@@ -71,7 +71,7 @@ def describe(host: NodeHost) -> str:
     process = host.process
     if process is None or not process.listening:
         return f"{host.name} down {host.stopped}"
-    if not hasattr(process, "node"):
+    if process.has_empty_disk:
         return f"{host.name} waits with an empty disk"
     raft, missing = process.raft, process.node.health.unready_reasons
     return f"{host.name} {raft.role.name} term {raft.term} {raft.applied_index}/{raft.last_index} {missing}"

@@ -209,6 +209,8 @@ class NodeProcess(Process):
         self.host, self._context = host, context
         self.clock.slept = host.slept
         self.listening = False
+        self.has_empty_disk = False
+        """While this is true, the process listens, but has no `node`."""
         self._open: dict[http.Connection, None] = {}
 
     async def main(self) -> None:

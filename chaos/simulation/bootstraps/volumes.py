@@ -83,7 +83,7 @@ class VolumeHost(NodeHost):
     @property
     def running(self) -> NodeProcess | None:
         """The process, once it runs a node with a store."""
-        return self.process if self.process and self.process.listening and hasattr(self.process, "node") else None
+        return self.process if self.process and self.process.listening and not self.process.has_empty_disk else None
 
 
 class WaitingProcess(NodeProcess):
@@ -98,7 +98,7 @@ class WaitingProcess(NodeProcess):
             node = WaitingNode(host.config(), context.genesis, host.volume, peers, self.clock)
             _, self._public = await http.serve(build_waiting_app(node, host.build))
             _, self._peer = await http.serve(build_waiting_peer_app())
-            self.listening = True
+            self.listening = self.has_empty_disk = True
             await node.run()
-            self.listening = False
+            self.listening = self.has_empty_disk = False
         await super()._serve()
