@@ -123,7 +123,8 @@ async def _exit_if_settings_differ(
         options = " ".join(f"--allow-difference {name}" for name in differing)
         exit_with_error(
             f"{node} differs from the members in {', '.join(differing)}, so its store is not accepted. Give it their "
-            f"swoosh.toml, restart it, and run this command again. If it is intended, add {options}"
+            f"swoosh.toml and restart it, as `apply` does. Then run this command again. If the difference is "
+            f"intended, add {options}"
         )
 
 

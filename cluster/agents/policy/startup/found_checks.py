@@ -39,7 +39,8 @@ def build_operator_warning(
     lines.append(format_step("TASKS_CONFIGURED", {"check": found.command, **kept}))
     if not has_sandbox:
         lines.append(
-            "This helper has no sandbox, so the tests could read its keys. First start it with --sandbox strict."
+            "This helper has no sandbox, so the tests could read its keys. First start it with --sandbox strict. "
+            "Most containers do not allow that; there, set the check only if you trust the project's code."
         )
     return _build_warning(found, "\n".join(lines))
 
