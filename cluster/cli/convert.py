@@ -23,7 +23,7 @@ from cluster.cli.directory_options import (
 )
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, run_async_command
 from cluster.cli.health_survey import fetch_health_of_members
-from cluster.cli.member_change_steps import SETTINGS
+from cluster.cli.member_change_steps import SETTINGS, format_allow_options
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FOLDER
 from cluster.cli.queries import fetch_active_chart
@@ -142,7 +142,7 @@ def _exit_if_settings_differ(
     if refused := sorted({name for name, _ in nodes}.difference(allowed)):
         exit_with_error(
             f"nothing can be applied yet. Correct {directory.config_path} and the files beside it, and run the same "
-            f"command again. If this is intended, add {' '.join(f'--allow-difference {name}' for name in refused)}"
+            f"command again. If this is intended, add {format_allow_options(refused)}"
         )
     if not nodes:
         print_message("All nodes run with these settings.")

@@ -8,7 +8,7 @@ from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.errors import run_async_command
 from cluster.cli.health_survey import ClusterHealthSurvey, fetch_health_of_members
 from cluster.cli.member_change import change
-from cluster.cli.member_change_steps import LOOK_SECONDS, SETTINGS, allow_difference_option
+from cluster.cli.member_change_steps import LOOK_SECONDS, SETTINGS, allow_difference_option, format_allow_options
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import add_unsupported_command, yes_option
 from cluster.cli.propose import ProposalToSign, register_proposal_command
@@ -120,11 +120,10 @@ async def _exit_if_settings_differ(
         await clock.sleep(LOOK_SECONDS)
         survey = await fetch_health_of_members(connection)
     if differing := sorted({name for names in comparisons for name in names}.difference(allowed)):
-        options = " ".join(f"--allow-difference {name}" for name in differing)
         exit_with_error(
             f"{node} differs from the members in {', '.join(differing)}, so its store is not accepted. Give it their "
             f"swoosh.toml and restart it, as `apply` does. Then run this command again. If the difference is "
-            f"intended, add {options}"
+            f"intended, add {format_allow_options(differing)}"
         )
 
 

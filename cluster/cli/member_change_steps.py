@@ -52,6 +52,11 @@ async def _fetch_members(client: Client) -> MembersRegion:
     return msgspec.convert((await fetch_state_or_exit(client, CLUSTER, "Members")).projection["Members"], MembersRegion)
 
 
+def format_allow_options(names: Iterable[str]) -> str:
+    """Return the options with which a command accepts differences in ``names``."""
+    return " ".join(f"--allow-difference {name}" for name in names)
+
+
 async def _propose_or_exit(client: Client, transition: str, inputs: dict[str, Any], *, dry_run: bool = False) -> None:
     outcome = await client.propose(transition, project=CLUSTER, inputs=inputs, dry_run=dry_run)
     if isinstance(outcome, Refused):
@@ -253,7 +258,7 @@ class MemberChangeCommand(ABC):
         for _, message in found:
             print_message(message)
         if found:
-            options = " ".join(f"--allow-difference {name}" for name in dict(found))
+            options = format_allow_options(dict(found))
             exit_with_error(
                 f"the change is not sealed, and the present members keep serving. Correct this, and {RERUN_ADVICE}. "
                 f"If it is intended, add {options}. To go back, run `{self._cancel_command}`"
