@@ -2,6 +2,7 @@
 #
 # Kubernetes then restarts the pods one at a time, from the highest number down. But it never gets past a pod that is
 # not ready, and it does not notice one with a lower number. So this script replaces such pods first.
+# It succeeds only once every node has the change.
 . "$(dirname "$0")/common.sh"
 
 nodes=app.kubernetes.io/name=swoosh
@@ -40,9 +41,9 @@ check_readiness() {
   done
 }
 
-# Takes the pods out of `unready` that had only missed a probe or lost their leader. They must restart one at a time.
+# Gives the selected pods a moment, and then takes those that are ready out of `unready`.
 forget_recovered_pods() {
-  kube wait pods -l "$outdated" --for condition=Ready --timeout 20s >/dev/null 2>&1 || true
+  kube wait pods "$@" --for condition=Ready --timeout 20s >/dev/null 2>&1 || true
   still_unready=''
   for pod in $unready; do
     state=$(kube get pod "$pod" --ignore-not-found -o "jsonpath=$is_ready")
@@ -52,7 +53,7 @@ forget_recovered_pods() {
 }
 
 ask() { kube exec "$1" -- curl -sk --noproxy '*' -m 5 "$scheme://127.0.0.1:8080$2" 2>/dev/null; }
-explain() { echo "$1 is not ready: $(ask "$1" /health/ready || echo "see \`kubectl describe pod $1\`")"; }
+explain() { echo "$1: $(ask "$1" /health/ready || echo "not ready; see \`kubectl describe pod $1\`")"; }
 
 # wait_for live|ready POD: waits until the pod has the change and is in that state, and says what holds it up.
 wait_for() {
@@ -105,30 +106,28 @@ applied_strategy=$strategy
 wanted=$(read_field statefulset/swoosh .status.updateRevision)
 outdated="$nodes,controller-revision-hash!=$wanted"
 
-[ -z "$unready" ] || forget_recovered_pods
+# Pods that had only missed a probe or lost their leader must restart one at a time.
+[ -z "$unready" ] || forget_recovered_pods -l "$outdated"
 if [ -n "$unready" ]; then
   for pod in $unready; do
     kube delete pods -l "$outdated" --field-selector "metadata.name=$pod" --wait=false >/dev/null
   done
   for pod in $unready; do wait_for live "$pod"; done
   # A node with data may be ready in a moment, or it may wait for a person, as an empty one does.
-  ask "$pod" /health | grep -q '"empty_disk"' || kube wait pod $unready --for condition=Ready --timeout 20s >/dev/null 2>&1 || true
-  check_readiness
+  ask "$pod" /health | grep -q '"empty_disk"' || forget_recovered_pods $unready
 fi
 
-if [ -n "$unready" ]; then
-  for pod in $unready; do explain "$pod"; done
-  if [ -z "$(kube get pods -l "$outdated" -o name)" ]; then
-    [ $applied_strategy = RollingUpdate ] || upgrade RollingUpdate
-  elif [ $applied_strategy = RollingUpdate ]; then
-    echo "The other nodes get the change once all are ready; \`kubectl rollout status statefulset/swoosh\` waits for that."
-  else
-    fail "The other nodes do NOT have the change, since restarting one could stop the cluster. Apply again once all are ready."
-  fi
-  exit 0
+for pod in $unready; do explain "$pod"; done
+remaining=$(kube get pods -l "$outdated" -o name)
+if [ -n "$remaining" ]; then
+  [ -z "$unready" ] || echo "Waiting until all nodes are ready, since restarting another could stop the cluster."
+  [ $applied_strategy = RollingUpdate ] || kube wait pod $pods --for condition=Ready --timeout 10m >/dev/null ||
+    fail "Some nodes do NOT have the change; see \`swoosh status\`. Apply again once all are ready."
+  unready=''
 fi
-
 [ $applied_strategy = RollingUpdate ] || upgrade RollingUpdate
+[ -z "$unready" ] || exit 0 # all have the change, and some wait for a command such as `swoosh bootstrap`
+
 for pod in $(printf '%s\n' $pods | sort -t - -k 2nr); do
   wait_for ready "$pod"
   echo "$pod is up to date."
