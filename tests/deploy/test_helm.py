@@ -26,14 +26,15 @@ podAntiAffinity: soft
 nodeSelector: {disk: ssd}
 tolerations: [{operator: Exists}]
 podLabels: {team: a}
+podAnnotations: {owner: a}
 extraEnv: [{name: A, value: b}]
 extraVolumes: [{name: more, emptyDir: {}}]
 extraVolumeMounts: [{name: more, mountPath: /more}]
 service: {type: LoadBalancer}
 networkPolicy: {from: [{podSelector: {}}], egress: [{ports: [{port: 443}]}]}
 monitoring: {podMonitor: true, prometheusRule: true}
-helper: {args: [--check-timeout, 60], extraEnv: [{name: A, value: b}]}
-backup: {keep: 3, persistence: {storageClass: slow}}
+helper: {args: [--check-timeout, 60], extraEnv: [{name: A, value: b}], podLabels: {team: b}, podAnnotations: {owner: b}}
+backup: {keep: 3, persistence: {storageClass: slow}, podLabels: {team: c}, podAnnotations: {owner: c}}
 """
 
 
@@ -81,10 +82,10 @@ def mount_secrets(pod, name, secrets):
     return files
 
 
-def get_pods(objects):
+def get_pods(objects, part="spec"):
     job = objects["CronJob", "swoosh-backup"]["spec"]["jobTemplate"]
     owners = (objects["StatefulSet", "swoosh"], objects["Deployment", "swoosh-helper"], job)
-    return [each["spec"]["template"]["spec"] for each in owners]
+    return [each["spec"]["template"][part] for each in owners]
 
 
 @pytest.mark.parametrize(
@@ -99,7 +100,13 @@ def test_kubernetes_would_accept_every_object(directory, version, values):
         alerts = yaml.safe_load((ROOT / "deploy/prometheus/alerts.yml").read_text())
         assert objects.pop(("PrometheusRule", "swoosh"))["spec"] == alerts
         label = objects.pop(("PodMonitor", "swoosh"))["spec"]["jobLabel"]
-        assert objects["StatefulSet", "swoosh"]["spec"]["template"]["metadata"]["labels"][label] == "swoosh"
+        pods = [*get_pods(objects, "metadata"), objects["Pod", "swoosh-fetch"]["metadata"]]
+        assert [(pod["labels"][label], pod["labels"]["team"], pod["annotations"]["owner"]) for pod in pods] == [
+            ("swoosh", "a", "a"),
+            ("swoosh-helper", "b", "b"),
+            ("swoosh-backup", "c", "c"),
+            ("swoosh-fetch", "c", "c"),
+        ]
     assert len(objects) == 9
     for each in objects.values():
         kubernetes_validate.validate(each, version, strict=True)

@@ -66,11 +66,13 @@ helper:
   nodeSelector: {}
   tolerations: []
   affinity: {}
+  podAnnotations: {}
+  podLabels: {}
   extraEnv: []
   extraVolumes: []
   extraVolumeMounts: []
 
-backup:
+backup: # the pod of fetch.sh also gets these resources, tolerations, annotations and labels
   enabled: true
   schedule: 0 3 * * *
   timeZone: Etc/UTC
@@ -84,3 +86,5 @@ backup:
   nodeSelector: {}
   tolerations: []
   affinity: {}
+  podAnnotations: {}
+  podLabels: {}

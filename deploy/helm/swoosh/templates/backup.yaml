@@ -14,7 +14,8 @@ spec:
       activeDeadlineSeconds: 21600 # a job that is stuck must not hold up the next night's
       template:
         metadata:
-          labels: {{- include "swoosh.labels" "swoosh-backup" | nindent 12 }}
+          labels: {{ merge (include "swoosh.labels" "swoosh-backup" | fromYaml) .Values.backup.podLabels | toJson }}
+          annotations: {{ toJson .Values.backup.podAnnotations }}
         spec:
           {{- include "swoosh.pod" . | nindent 10 }}
           {{- include "swoosh.placement" .Values.backup | nindent 10 }}

@@ -4,7 +4,8 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: swoosh-fetch
-  labels: {{- include "swoosh.labels" "swoosh-fetch" | nindent 4 }}
+  labels: {{ merge (include "swoosh.labels" "swoosh-fetch" | fromYaml) $.Values.backup.podLabels | toJson }}
+  annotations: {{ toJson $.Values.backup.podAnnotations }}
 spec:
   {{- include "swoosh.pod" $ | nindent 2 }}
   tolerations: {{ concat $.Values.tolerations $.Values.backup.tolerations | default list | toJson }}

@@ -11,8 +11,8 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: swoosh-helper}}
   template:
     metadata:
-      labels: {{- include "swoosh.labels" "swoosh-helper" | nindent 8 }}
-      annotations: {swoosh/cluster-id: {{ quote .Values.cluster.id }}}
+      labels: {{ merge (include "swoosh.labels" "swoosh-helper" | fromYaml) .Values.helper.podLabels | toJson }}
+      annotations: {{ merge (dict "swoosh/cluster-id" .Values.cluster.id) .Values.helper.podAnnotations | toJson }}
     spec:
       {{- include "swoosh.pod" . | nindent 6 }}
       {{- include "swoosh.placement" .Values.helper | nindent 6 }}
