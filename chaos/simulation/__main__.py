@@ -45,6 +45,7 @@ from chaos.simulation.plan import Plan
 from chaos.simulation.plant_mutant import FOUND_STATUS, VARIABLE
 from chaos.simulation.shrink import shrink
 from chaos.simulation.subjects import FLAGGED_SUBJECTS, NODES, Subject, plant, run_with_planted_bug
+from cluster.runtime.children import PACKAGE_ROOT
 
 REPEATED = 100
 """One seed in this many is run again in a process with another hash seed. Both runs must be equal."""
@@ -224,7 +225,8 @@ def _by_test(name: str, mutant: Mutant) -> SearchResult:
     """Run the directed test with the bug planted. The test suites show that it passes without."""
     plugins = ["-p", "chaos.simulation.plant_mutant", "-p", "no:unraisableexception"]  # a failed test may leak sockets
     command = [sys.executable, "-m", "pytest", "-qx", "-m", "", *plugins, mutant.directed]
-    done = subprocess.run(command, env=os.environ | {VARIABLE: name}, capture_output=True, text=True, check=False)
+    variables = os.environ | {VARIABLE: name}
+    done = subprocess.run(command, cwd=PACKAGE_ROOT, env=variables, capture_output=True, text=True, check=False)
     if done.returncode in (0, FOUND_STATUS):
         return SearchResult(SearchOutcome.FOUND if done.returncode else SearchOutcome.MISSED, mutant.directed)
     return SearchResult(SearchOutcome.CRASHED, f"{mutant.directed}: {(done.stderr or done.stdout).strip()[-600:]}")
