@@ -123,6 +123,7 @@ def restore(connection: CommandConnection, path: Path, source: Path, yes: bool) 
         if source.resolve().is_relative_to(path.resolve() / restoring.RESTORE_FOLDER):
             exit_with_error(f"{path / restoring.RESTORE_FOLDER} is deleted after a restore; move {source} elsewhere")
         _exit_if_cluster_serves(connection, directory)
+        disks = directory.platform.read_named_disks(path)
         print_message(f"Reading and verifying {source}.")
         with restoring.load_earlier_state(directory, choose_state_loader(source)) as earlier:
             _warn_of_losses(directory, earlier)
@@ -134,6 +135,11 @@ def restore(connection: CommandConnection, path: Path, source: Path, yes: bool) 
         connection.show(result, ("NEW CLUSTER", "RESTORED INDEX"), [tuple(result.values())])
         for key in replaced_keys:
             print_message(f"{key} is new, because the old key was missing, or has no rights in that data.")
+        if named := [f"{node} ({disks[node]})" for node in directory.names if node in disks]:
+            print_message(
+                f"WARNING: `disks` in {directory.settings_path} names the disk of {', '.join(named)}. "
+                "If one still has the old store, name an empty disk there, or remove the entry."
+            )
         print_message("Start the new cluster on empty disks:")
         print_start_commands(directory)
 

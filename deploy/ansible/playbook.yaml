@@ -27,3 +27,20 @@
   tasks:
     - ansible.builtin.import_tasks: tasks/remove.yaml
       when: inventory_hostname in groups.finished_machines or 'uninstall' in ansible_run_tags
+
+# The helper has no port to probe, and systemd restarts it whenever it exits.
+- name: Check the helper
+  hosts: finished_machines
+  become: true
+  gather_facts: false
+  tasks:
+    - name: Check that the helper keeps running; if it does not, remove the cause, and apply again
+      ansible.builtin.shell: |
+        identify_run() { systemctl show --property InvocationID swoosh-helper; }
+        before=$(identify_run)
+        sleep {{ (lookup('env', 'WAIT_SECONDS') or 300) | int // 30 }}
+        systemctl is-active --quiet swoosh-helper && [ "$(identify_run)" = "$before" ] && exit 0
+        journalctl --unit swoosh-helper --lines 20 --output cat
+        exit 1
+      changed_when: false
+      when: inventory_hostname in swoosh.helpers

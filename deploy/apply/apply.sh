@@ -44,6 +44,8 @@ for node in $nodes; do
     containers=$(list_containers "$node")
     case $containers in
         "running $(look_up "$node" "$digests")") ;;
+        # Docker's health check lags behind, so such a node may well be serving.
+        *-running*) if probe ready "$node" $((seconds / 60)); then ready="$ready $node"; else down="$down $node"; fi ;;
         *running*) if probe ready "$node" $((seconds / 60)); then ready="$ready $node"; else unready="$unready $node"; fi ;;
         *) down="$down $node" ;;
     esac
@@ -74,4 +76,10 @@ for service in $(list_services); do
     [ -n "$(look_up "$service" "$digests")" ] || { echo "Removing $service; its data stays"; remove_service "$service"; }
 done
 remove_unused_files
+
+# The helper has no port to probe, and Docker restarts it whenever it exits.
+echo "Checking that the helper keeps running"
+before=$(identify_run helper)
+sleep $((seconds / 30))
+is_current helper && [ "$(identify_run helper)" = "$before" ] || give_up helper
 echo "Applied."

@@ -8,6 +8,7 @@ deploy() {
     docker stack deploy $detach --with-registry-auth --compose-file "generated/stack/$1.yaml" "$name" > /dev/null
 }
 
+identify_run() { docker service ps --quiet --filter desired-state=running "${name}_$1"; }
 remove_service() { docker service rm "${name}_$1" > /dev/null; }
 
 list_services() {

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from uuid import uuid4
 
 import pytest
 
@@ -23,13 +24,16 @@ DOCKER = """
 uninstall=uninstall
 prepare_platform() { :; }; record_revision() { :; }; list_services() { :; }; remove_unused_files() { :; }
 explain_failure() { :; }
+identify_run() { systemctl show "$1"; }
 run_python() { "$PYTHON" "$@"; }
-list_containers() { ! systemctl is-active "$1" || echo "running $(cat "$1.digest" 2> /dev/null)"; }
-deploy() { systemctl restart "$1"; look_up "$1" "$digests" > "$1.digest"; }
+list_containers() {
+    ! systemctl is-active "$1" || cat "$1.container" 2> /dev/null || echo "${FIRST_STATE:-running}"
+}
+deploy() { systemctl restart "$1"; echo "running $(look_up "$1" "$digests")" > "$1.container"; }
 """
 SYSTEMCTL = """#!/bin/sh
 for unit; do :; done
-case $1 in is-active | *restart) exec curl --silent --fail "$SUPERVISOR/$1/$unit" ;; esac
+case $1 in is-active | show | *restart) exec curl --silent --fail "$SUPERVISOR/$1/$unit" ;; esac
 """
 
 
@@ -92,6 +96,8 @@ class Machines:
         if verb == "health":
             return self.report_health(node)
         name = next((name for name in self.states if name in unit), "balancer")
+        if verb == "show":
+            return str(uuid4()) if self.states[name] == "crashing" else name
         if verb != "is-active":
             self.restarts.append(name)
             self.states[name] = self.after_restart.get(name, "catching up")
@@ -140,7 +146,8 @@ def machines(request, tmp_path):
 
 @pytest.mark.parametrize("machines", ["swarm", SYSTEMD], indirect=True)
 def test_each_node_restarts_after_the_last_is_ready_and_only_once(machines):
-    assert machines.apply() == (True, ["node-1", "balancer", "node-2", "node-3", "helper", "backup"])
+    order = ["node-1", "balancer", "node-2", "node-3", "helper", "backup"]
+    assert machines.apply(FIRST_STATE="starting-running") == (True, order), "even before Docker's first health check"
     assert machines.fewest_ready == 2
     assert machines.apply() == (True, [])
 
@@ -159,6 +166,14 @@ def test_a_cluster_that_is_down_or_waits_is_updated_without_becoming_ready(machi
     machines.states |= {"node-1": "down", "node-2": "empty"}
     machines.after_restart = dict.fromkeys(NODES, "empty")
     assert machines.apply() == (True, NODES + OTHERS)
+
+
+def test_a_helper_that_keeps_crashing_fails_every_apply_but_holds_nothing_up(machines):
+    machines.states, machines.after_restart = dict.fromkeys(machines.states, "down"), {"helper": "crashing"}
+    assert machines.apply(seconds=0) == (False, NODES + OTHERS)
+    assert machines.apply(seconds=0) == (False, [])
+    machines.states["helper"] = "ready"
+    assert machines.apply(seconds=0) == (True, [])
 
 
 def test_another_cluster_is_left_running(machines):

@@ -19,11 +19,14 @@ import pytest
 import trustme
 
 from cluster.chaos.programs import find_free_port
-from cluster.directory.platforms.platform import find_deploy_path
+from cluster.directory import conversion
+from cluster.directory.opening import open_directory
+from cluster.directory.platforms.platform import PlatformName, find_deploy_path
 from cluster.directory.platforms.wheel import pack_wheel, render_constraints
+from cluster.runtime.clock import SystemClock
 from tests.deploy.directories import add_tls, edit, make_directory, prepare, read_yaml
 from tests.helpers.needs import needs, needs_linux
-from tests.helpers.terminal import swoosh
+from tests.helpers.terminal import run_command, swoosh
 
 MACHINES = {"compose": (), "swarm": ("a", "b", "c"), "systemd": ("a.example", "b.example", "c.example")}
 
@@ -42,6 +45,11 @@ def secured(tmp_path_factory):
         directory = make_directory(tmp_path_factory.mktemp(platform) / "my cluster", platform, machines)
         add_tls(directory)
         (directory / "helper/.git-credentials").write_text("https://ada:her-password@git.example\n")
+        if platform == "systemd":
+            edit(directory / "inventory.yaml", "rate_per_ip: 0", "rate_per_ip: 70")
+        else:
+            mounts = '["a:/a", "/b:/b", {type: volume, source: c, target: /c}]'
+            edit(directory / "docker.yaml", "overrides: {}", f"overrides: {{balancer: {{volumes: {mounts}}}}}")
         folders[platform] = prepare(directory)
     return folders
 
@@ -58,6 +66,15 @@ def test_under_docker_the_load_balancer_starts_without_waiting_for_names(secured
     assert [name for name, path in secured.items() if "libc" in (path / "balancer/haproxy.cfg").read_text()] == [
         "systemd"
     ]
+
+
+def test_the_users_own_volumes_are_declared(secured):
+    for path in (secured["compose"] / "compose.yaml", secured["swarm"] / "stack/swoosh.yaml"):
+        assert [name for name in read_yaml(path)["volumes"] if not name.startswith("swoosh_")] == ["a", "c"]
+
+
+def test_under_systemd_the_load_balancer_gets_its_rate_limit(secured):
+    assert " setenv SWOOSH_LB_RATE_PER_IP 70\n" in (secured["systemd"] / "balancer/haproxy.cfg").read_text()
 
 
 def test_under_compose_each_service_has_its_own_disk_and_keys(secured):
@@ -103,6 +120,35 @@ def test_systemd_accepts_the_units_with_their_drop_ins(secured, tmp_path):
     run("systemd-analyze", "verify", *(units / name for name in names))
 
 
+def test_under_systemd_the_helper_leaves_no_credentials_in_its_home(secured, tmp_path):
+    (home := tmp_path / "swoosh-helper").mkdir()
+    for name in (".git-credentials", ".own"):
+        (home / name).touch()
+    for command in re.findall("ExecStopPost=(.*)", (secured["systemd"] / "drop-ins/swoosh-helper.conf").read_text()):
+        run(*shlex.split(command.replace("%S", str(tmp_path))))
+    assert list(home.iterdir()) == [home / ".own"]
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("platform", "file", "disk"),
+    [
+        ("compose", "compose.yaml", "/cluster/node-1\n"),
+        ("systemd", "drop-ins/swoosh@node-1.conf", "=/var/lib/swoosh/node-1\n"),
+    ],
+)
+def test_a_converted_node_keeps_its_folder_until_a_restore(tmp_path, platform, file, disk):
+    run_command("init", path := tmp_path / "cluster", *(f"--at=swoosh-{number}:8080" for number in "123"))
+    directory = conversion.begin_conversion(open_directory(path), PlatformName(platform), (), None)
+    conversion.provide_keys(directory, {})
+    conversion.finish_conversion(directory, SystemClock())
+    edit(directory.settings_path, "disks: {}", "disks: {node-2: /mnt/own}")
+    assert disk in (prepare(path) / file).read_text()
+    nobody = f"http://127.0.0.1:{find_free_port()}"
+    assert "of node-2 (/mnt/own)." in run_command("restore", path, path / "node-1", "--yes", "--endpoint", nobody)
+    assert disk not in (prepare(path) / file).read_text()
+
+
 @pytest.mark.system
 @needs("ansible-playbook")
 def test_ansible_accepts_the_playbooks_and_inventories(secured):
@@ -133,7 +179,7 @@ def test_an_edit_changes_only_the_services_that_it_concerns(tmp_path):
     ("platform", "file", "old", "new", "message"),
     [
         ("compose", "docker.yaml", "\nport:", "\nprot:", "unknown field `prot`"),
-        ("compose", "docker.yaml", "overrides: {}", "overrides: {node: {environment: [A=b]}}", "{NAME: VALUE}"),
+        ("compose", "docker.yaml", "overrides: {", "overrides: {node: {environment: [A=b]}, ", "{NAME: VALUE}"),
         ("swarm", "docker.yaml", "disks: {}", "disks: {node1: /mnt/a}", "correct or remove node1"),
         ("systemd", "inventory.yaml", "wheel: null", "wheel: gone.whl", "No such file"),
     ],

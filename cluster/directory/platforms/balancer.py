@@ -31,10 +31,15 @@ _TRUSTED_FOR_SERVERS = bytes.fromhex("300c300a06082b06010505070301")
 
 
 def render_balancer(
-    cluster: ClusterDescription, nodes: Mapping[str, Address], port: int, *, is_in_docker: bool = False
+    cluster: ClusterDescription,
+    nodes: Mapping[str, Address],
+    port: int,
+    *,
+    is_in_docker: bool = False,
+    rate_per_ip: int = 0,
 ) -> tuple[Bundle, dict[str, bytes]]:
     """Return the bundle of a HAProxy that listens on ``port``, and that bundle's files by path in `generated/`."""
-    files, key = _render_files(cluster, nodes, port), None
+    files, key = _render_files(cluster, nodes, port, rate_per_ip), None
     if is_in_docker:
         # Docker passes an absent node's name on to other name servers. If those are silent, libc delays the start by
         # minutes. HAProxy's own resolver works in the background.
@@ -61,9 +66,13 @@ def is_ip_address(host: str) -> bool:
     return ":" in host or host.replace(".", "").isdecimal()
 
 
-def _render_files(cluster: ClusterDescription, nodes: Mapping[str, Address], port: int) -> dict[str, bytes]:
+def _render_files(
+    cluster: ClusterDescription, nodes: Mapping[str, Address], port: int, rate_per_ip: int
+) -> dict[str, bytes]:
     files = read_deploy_folder("haproxy/answers", into=".")
     variables = {"BIND": f":{port}"}
+    if rate_per_ip:
+        variables["RATE_PER_IP"] = str(rate_per_ip)
     if cluster.has_tls:
         path = cluster.config.folder / cluster.settings.http.tls_certificate
         chain = x509.load_pem_x509_certificates(path.read_bytes())

@@ -47,6 +47,9 @@ class Compose(Platform):
         settings = read_settings(directory / self.settings_file, DockerSettings)
         return settings.host, settings.port
 
+    def read_named_disks(self, directory: Path) -> Mapping[str, str]:
+        return read_settings(directory / self.settings_file, DockerSettings).disks
+
     def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
         settings = read_settings(cluster.directory / self.settings_file, DockerSettings)
         nodes = {each.location.name: (_build_alias(each.location), each.location.http[1]) for each in cluster.nodes}
@@ -56,7 +59,7 @@ class Compose(Platform):
             for each in docker.define_services(cluster, settings, balancer)
         ]
         definitions = {each.name: _define_service(each, settings) for each in services}
-        disks = docker.list_data_volumes(services)
+        disks = docker.list_volumes(each.definition for each in services)
         bundles = {f"{settings.name}_{bundle.name}": bundle for each in services for bundle in each.bundles.values()}
         networks: Definition = {"nodes": {"internal": True, "ipam": {"config": [{"subnet": settings.subnet}]}}}
         preparations: list[Sequence[str]] = []
@@ -65,7 +68,8 @@ class Compose(Platform):
             preparations.append(("require_network", settings.network))
         preparations += [("create_disk", name) for name in disks]
         preparations += [("fill_volume", name, bundle.build_pack_command()) for name, bundle in bundles.items()]
-        volumes = {name: {"external": True} for name in (*disks, *bundles)}  # even `down --volumes` keeps these
+        # Even `down --volumes` keeps external volumes.
+        volumes = {name: {"external": True} for name in docker.list_volumes(definitions.values())}
         files["compose.yaml"] = render_yaml(
             {"name": settings.name, "services": definitions, "networks": networks, "volumes": volumes}
         )

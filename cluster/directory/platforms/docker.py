@@ -13,6 +13,7 @@ from enum import StrEnum
 from typing import Annotated, Any
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.config.values import Misconfigured, format_address
 from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url
@@ -29,6 +30,7 @@ from cluster.directory.platforms.platform import (
     PlatformName,
     build_node_variables,
     find_deploy_path,
+    render_converted_disks,
 )
 from cluster.directory.platforms.yaml_files import GENERATED_NOTICE, quote_yaml
 
@@ -63,6 +65,7 @@ class DockerSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
     network: str | None = None
     subnet: str
     disks: dict[str, Disk] = {}
+    converted_disks: dict[str, Disk] = {}
     helper_options: tuple[str, ...] = ()
     overrides: dict[ServiceKind, Definition] = {}
 
@@ -87,7 +90,6 @@ def locate_container(name: str, machine: str | None) -> NodeLocation:
 
 def render_common_settings(deployment: NewDeployment, *, host: str, subnet: str, released_disks: str) -> str:
     """Return the keys of ``DockerSettings``. The folders of a converted cluster's nodes are in ``released_disks``."""
-    disks = {node.name: f"{released_disks}/{node.name}" for node in deployment.nodes if deployment.is_converted}
     return f"""\
 # How Docker runs this cluster. After a change, run ./apply.
 
@@ -108,13 +110,16 @@ network: null
 subnet: {subnet}
 
 # Each node, the helper and the backups get a volume. Here you can name one of your own, or a folder that belongs to
-# user 10001, as in {{backup: my-nfs-volume, node-1: /mnt/swoosh}}. For a restore, remove the nodes from this list.
-disks: {quote_yaml(disks)}
-
+# user 10001, as in {{backup: my-nfs-volume, node-1: /mnt/swoosh}}.
+disks: {{}}
+{render_converted_disks(deployment, released_disks)}
 # Options of `swoosh helper`. The files in helper/ are in /run/secrets, and those like .gitconfig also in its home.
 helper_options: []
 
-# Keys of a Compose file for the node, balancer, helper or backup, as in {{helper: {{image: my-image-with-tools}}}}.
+# Keys of a Compose file for the node, balancer, helper or backup. For example:
+#   helper: {{image: my-image-with-tools}}
+#   node: {{volumes: ["my-nfs-volume:/archive"]}}  # create it first, on each machine; user 10001 must be able to write
+#   balancer: {{environment: {{SWOOSH_LB_RATE_PER_IP: 100}}}}
 overrides: {{}}
 """
 
@@ -128,6 +133,7 @@ def check_service_names(cluster: ClusterDescription, key: str, names: Iterable[s
 
 def define_services(cluster: ClusterDescription, settings: DockerSettings, balancer: Bundle) -> list[Service]:
     """Define the nodes, the load balancer, the helper and the backups."""
+    settings = replace(settings, disks=cluster.choose_disks(settings.disks, settings.converted_disks))
     check_service_names(cluster, "disks", settings.disks)
     return [
         *(_define_node(cluster, settings, node) for node in cluster.nodes),
@@ -228,9 +234,11 @@ def _merge_definitions(base: Definition, more: Definition) -> Definition:
     return merged
 
 
-def list_data_volumes(services: Iterable[Service]) -> list[str]:
-    """List the names of the volumes in which ``services`` keep their data."""
-    return [mount["source"] for each in services for mount in each.definition["volumes"] if mount["type"] == "volume"]
+def list_volumes(definitions: Iterable[Definition]) -> list[str]:
+    """List the named volumes that services mount. The user's may have the short form, `SOURCE:TARGET`."""
+    mounts = (mount for each in definitions for mount in each["volumes"])
+    sources = (str(mount.get("source", "") if isinstance(mount, dict) else mount).partition(":")[0] for mount in mounts)
+    return [source for source in sources if source[:1].isalnum()]
 
 
 def render_scripts(

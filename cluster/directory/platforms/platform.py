@@ -19,6 +19,7 @@ from typing import ClassVar
 
 from cluster.config import Address
 from cluster.config.file import ConfigFile
+from cluster.directory.platforms.yaml_files import quote_yaml
 from cluster.runtime.paths import is_dir
 
 HTTP_PORT, PEER_PORT = 8080, 8180
@@ -115,6 +116,10 @@ class ClusterDescription:
         """Return whether the nodes offer TLS to callers. ``settings.http.plain_http`` says whether they require it."""
         return bool(self.settings.http.tls_certificate)
 
+    def choose_disks(self, named: dict[str, str], converted: dict[str, str]) -> dict[str, str]:
+        """Combine the settings `disks` and `converted_disks`. After a restore, the latter hold another cluster."""
+        return named if self.is_restored else converted | named
+
 
 class Platform(ABC):
     """Adapts a cluster's directory to one way of running nodes."""
@@ -145,6 +150,10 @@ class Platform(ABC):
     def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
         """Return the content of ``GENERATED_FOLDER`` by relative path, with both scripts and without private keys."""
 
+    def read_named_disks(self, directory: Path) -> Mapping[str, str]:
+        """Read the disks that the user has named for services in ``settings_file``. A restore cannot replace these."""
+        return {}
+
     def list_commands_before_bootstrap(self, directory: Path) -> tuple[str, ...]:
         """Return what a person must type between ``apply`` and `swoosh bootstrap`, such as forwarding a port."""
         return ()
@@ -165,6 +174,16 @@ def build_node_variables(node: str, *, secrets: str, data: str) -> dict[str, str
         "SWOOSH_KEY": f"{secrets}/node.pem.age",
         "SWOOSH_PEER_CERTIFICATES": secrets,
     }
+
+
+def render_converted_disks(deployment: NewDeployment, parent: str) -> str:
+    """Return the setting that keeps converted nodes in their folders below ``parent``. A new cluster has none."""
+    if not deployment.is_converted:
+        return ""
+    return (
+        "\n# The nodes keep these folders until a restore. If you remove a node here, it gets an empty disk.\n"
+        f"converted_disks: {quote_yaml({node.name: f'{parent}/{node.name}' for node in deployment.nodes})}\n"
+    )
 
 
 def find_deploy_path(name: str) -> Path:

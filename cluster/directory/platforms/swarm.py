@@ -78,6 +78,9 @@ node_ports: {quote_yaml(ports)}
         settings = read_settings(directory / self.settings_file, SwarmSettings)
         return settings.host, settings.port
 
+    def read_named_disks(self, directory: Path) -> Mapping[str, str]:
+        return read_settings(directory / self.settings_file, SwarmSettings).disks
+
     def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
         settings = read_settings(cluster.directory / self.settings_file, SwarmSettings)
         docker.check_service_names(cluster, "machines", settings.machines)
@@ -145,7 +148,7 @@ def _build_stack(service: Service, definition: Definition, settings: SwarmSettin
         "clients": {"external": True, "name": settings.network} if settings.network else {"attachable": True},
     }
     stack: Definition = {"version": "3.9", "services": {service.name: definition}, "networks": networks}
-    stack["volumes"] = {name: {"external": True} for name in docker.list_data_volumes([service])}
+    stack["volumes"] = {name: {"external": True} for name in docker.list_volumes([definition])}
     for file in _list_files(service, settings):
         stack.setdefault(f"{file.kind}s", {})[file.name] = {"external": True}
     return stack

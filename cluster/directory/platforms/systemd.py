@@ -11,9 +11,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from importlib.metadata import distribution
 from pathlib import Path
+from textwrap import indent
 from typing import Annotated, Any
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.config.values import Address, Misconfigured, format_address, is_host_and_port, parse_address
 from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url, is_ip_address, render_balancer
@@ -29,12 +31,15 @@ from cluster.directory.platforms.platform import (
     build_node_variables,
     find_deploy_path,
     read_deploy_folder,
+    render_converted_disks,
 )
 from cluster.directory.platforms.wheel import pack_wheel, render_constraints
 from cluster.directory.platforms.yaml_files import quote_yaml, read_settings, render_yaml
 
 FILES_PATH, RELEASES_PATH = "/etc/swoosh/files", "/opt/swoosh/releases"
+_HELPER_HOME = "%S/swoosh-helper"
 _PEER_OFFSET = PEER_PORT - HTTP_PORT
+_Folder = Annotated[str, msgspec.Meta(pattern=r"^/[\w./-]+$")]
 
 
 class SystemdSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -45,8 +50,10 @@ class SystemdSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     helpers: tuple[str, ...]
     backups: tuple[str, ...]
     port: Annotated[int, msgspec.Meta(ge=1, le=65_535)] = PUBLIC_PORT
+    balancer_rate_per_ip: Annotated[int, msgspec.Meta(ge=0)] = 0
     helper_options: tuple[str, ...] = ()
-    disks: dict[str, Annotated[str, msgspec.Meta(pattern=r"^/[\w./-]+$")]] = {}
+    disks: dict[str, _Folder] = {}
+    converted_disks: dict[str, _Folder] = {}
     wheel: str | None = None
 
 
@@ -96,7 +103,6 @@ class Systemd(Platform):
         if deployment.image:
             raise Misconfigured("systemd needs no image, since apply installs this SWOOSH. Leave out --image.")
         machines = _list_machines(deployment)
-        disks = {node.name: f"/var/lib/swoosh/{node.name}" for node in deployment.nodes if deployment.is_converted}
         return f"""\
 # Ansible's inventory for this cluster. After a change, run ./apply, which takes the options of ansible-playbook.
 # The nodes' machines are added by themselves. Variables such as ansible_user work as usual.
@@ -108,6 +114,8 @@ all:
       port: {PUBLIC_PORT}
       # Your commands call this host. Best is a name in DNS with the addresses of all load balancers.
       host: {quote_yaml(machines[0])}
+      # HAProxy's SWOOSH_LB_RATE_PER_IP: the requests that one address may send in a second, or 0 for any number.
+      balancer_rate_per_ip: 0
 
       # These run the helper, and thus the projects' checks. Files in helper/ like .gitconfig are copied to its home,
       # /var/lib/swoosh-helper. Name others as %d/FILE.
@@ -118,26 +126,31 @@ all:
       backups: {quote_yaml(machines[-1:])}
 
       # A node's data is in /var/lib/swoosh/CLUSTER_ID/NODE, unless you name a folder that belongs to the user swoosh,
-      # as in {{node-1: /mnt/swoosh}}. For a restore, empty this list.
-      disks: {quote_yaml(disks)}
-
+      # as in {{node-1: /mnt/swoosh}}. Nodes can write any such folder outside /usr, /etc and /home, also as an archive.
+      disks: {{}}
+{indent(render_converted_disks(deployment, "/var/lib/swoosh"), "      ")}
       # The machines get the release of SWOOSH that runs apply, unless you name the file of a wheel.
       wheel: null
 """
 
     def find_endpoint(self, directory: Path, nodes: Sequence[NodeLocation]) -> Address:
-        settings = read_settings(directory / self.settings_file, _Inventory).all.vars.swoosh
+        settings = _read_inventory(directory)
         return settings.host, settings.port
 
+    def read_named_disks(self, directory: Path) -> Mapping[str, str]:
+        return _read_inventory(directory).disks
+
     def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
-        settings = read_settings(cluster.directory / self.settings_file, _Inventory).all.vars.swoosh
+        settings = _read_inventory(cluster.directory)
+        settings = replace(settings, disks=cluster.choose_disks(settings.disks, settings.converted_disks))
         addresses = {node.location.name: node.location.http for node in cluster.nodes}
         if unknown := sorted(settings.disks.keys() - addresses.keys()):
             raise Misconfigured(f"{self.settings_file}: disks: correct or remove {unknown[0]}, which is no node")
-        balancer, files = render_balancer(cluster, addresses, settings.port)
+        balancer, files = render_balancer(cluster, addresses, settings.port, rate_per_ip=settings.balancer_rate_per_ip)
         wheel, release_files = _read_release(cluster.directory, settings)
         release = f"{RELEASES_PATH}/{compute_short_digest(release_files.get(f'release/{wheel}'))}"
         services = list(_define_services(cluster, settings, balancer, f"{release}/bin/swoosh"))
+        units = read_deploy_folder("systemd", into=".")
         variables = {
             "cluster_revision": cluster.revision,
             "cluster_id": cluster.cluster_id,
@@ -145,7 +158,7 @@ all:
             "cluster_wheel": wheel,
             "cluster_release": release,
             "cluster_warnings": list(_list_warnings(cluster, settings)),
-            "cluster_services": [_describe_service(each) for each in services],
+            "cluster_services": [_describe_service(each, units) for each in services],
         }
         machines = dict.fromkeys(each.machine for each in services)
         groups = {"cluster_machines": {"hosts": machines}, "finished_machines": None}
@@ -153,11 +166,15 @@ all:
             **files,
             **release_files,
             **read_deploy_folder("ansible", into="."),
-            **read_deploy_folder("systemd", into="units"),
+            **{f"units/{name}": text for name, text in units.items()},
             **{f"drop-ins/{each.name}.conf": "\n".join(["[Service]", *each.lines, ""]).encode() for each in services},
             "probe.py": find_deploy_path("apply/probe.py").read_bytes(),
             "inventory.yaml": render_yaml({"all": {"vars": variables, "children": groups}}),
         }
+
+
+def _read_inventory(directory: Path) -> SystemdSettings:
+    return read_settings(directory / Systemd.settings_file, _Inventory).all.vars.swoosh
 
 
 def _list_machines(deployment: NewDeployment) -> list[str]:
@@ -198,11 +215,11 @@ def _define_services(
     endpoints = ["EnvironmentFile=", f'Environment="SWOOSH_ENDPOINTS={urls}"']
     keys, options = bundle_file_set(cluster, cluster.helper), map(quote_yaml, settings.helper_options)
     lines = [*_render_start(" ".join([program, "helper --key %d/helper.pem", *options]), keys), *endpoints]
-    lines += [
-        f'ExecStartPre=+install -o swoosh-helper -g swoosh-helper -m 600 "{_locate(keys)}/{file}" %S/swoosh-helper/'
-        for file in keys.files
-        if file.startswith(".")
-    ]
+    for file in (file for file in keys.files if file.startswith(".")):  # these are in its home only while it runs
+        lines += [
+            f'ExecStartPre=+install -o swoosh-helper -g swoosh-helper -m 600 "{_locate(keys)}/{file}" {_HELPER_HOME}/',
+            f'ExecStopPost=rm -f "{_HELPER_HOME}/{file}"',
+        ]
     for machine in settings.helpers:
         yield _Service("swoosh-helper", machine, lines, {keys: "root"})
 
@@ -246,10 +263,10 @@ def _render_start(command: str, keys: Bundle) -> list[str]:
     return ["ExecStart=", f"ExecStart={command}", "LoadCredential=", *credentials]
 
 
-def _describe_service(service: _Service) -> dict[str, Any]:
+def _describe_service(service: _Service, all_units: Mapping[str, bytes]) -> dict[str, Any]:
     """Describe a service for the playbook."""
     kind = service.name.removesuffix(service.node or "")
-    units = {path: text for path, text in read_deploy_folder("systemd", into=".").items() if Path(path).stem == kind}
+    units = {path: text for path, text in all_units.items() if Path(path).stem == kind}
     return {
         "name": service.name,
         "machine": service.machine,

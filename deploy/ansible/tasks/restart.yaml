@@ -12,6 +12,9 @@
     cmd: |
       set -e
       : > /etc/swoosh/applied/{{ service.unit }}
+      {% if service.name == 'swoosh-helper' %}
+      systemctl stop {{ service.unit }} # only the old drop-in knows which files to remove from the home
+      {% endif %}
       mkdir -p /etc/systemd/system/{{ service.name }}.service.d
       cat > /etc/systemd/system/{{ service.name }}.service.d/cluster.conf
       systemctl enable --no-reload {{ service.unit }}
