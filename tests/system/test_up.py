@@ -257,6 +257,7 @@ def test_agents_on_several_machines_share_a_board(
         config = cluster.get_node_directory(node) / "swoosh.toml"
         config.write_text(config.read_text().replace("[http]", '[http]\nread_tokens = "tokens.age"'))
     cluster.start()
+    asyncio.run(cluster.wait_until_ready())
     (tmp_path / "token").write_text("sesame")
     (tmp_path / "ada.pem").write_bytes(Key.generate().pem())
     roles = ("--role", "operator,admin")
