@@ -218,7 +218,7 @@ class NodeHealthTracker:
         """
         if self._raft.is_state_current():
             self._current_at = max(self._current_at, self._raft.get_last_up_to_date_time())
-        return self._read_uptime_seconds() - self._current_at
+        return self._read_uptime_seconds() - max(self._current_at, self._contact.confirmed_at)
 
     def _compute_seconds_without_majority(self) -> float:
         """Return the seconds since this node last had contact with a majority."""

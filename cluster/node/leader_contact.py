@@ -46,6 +46,8 @@ class LeaderContactMonitor:
         self._leaderless_max = max(2 * self._silence_max, forward_wait)
         self._isolation: Isolation | None = None
         self._progress = FollowerProgress.CURRENT
+        self.confirmed_at = float("-inf")
+        """Says when the last successful read of `watch_progress` began, in seconds of uptime."""
         self.on_unavailable: list[Callable[[], None]] = []
         """These are called when the node finds itself cut off or behind, to answer the requests that it holds."""
 
@@ -110,6 +112,7 @@ class LeaderContactMonitor:
         """Judge the progress by one read. Recovery takes a read that is twice as fast, which prevents flapping."""
         before, had_leader, followed = self._progress, self._hears_leader(), (self._raft.term, self._raft.leader)
         seconds = self._silence_max * (1 if before is FollowerProgress.BEHIND else 2)
+        began = self._clock.uptime_us() / 1_000_000
         try:
             await self._raft.reads.wait_until_caught_up(self._clock.monotonic() + seconds)
         except (NotLeader, NoQuorum) as error:
@@ -118,7 +121,7 @@ class LeaderContactMonitor:
             is_behind = isinstance(error, NoQuorum) and had_leader and self._hears_leader()
             self._progress = FollowerProgress.BEHIND if is_behind else FollowerProgress.UNKNOWN
         else:
-            self._progress = FollowerProgress.CURRENT
+            self._progress, self.confirmed_at = FollowerProgress.CURRENT, began
         if self.progress is FollowerProgress.BEHIND and before is not FollowerProgress.BEHIND:
             self._notify_listeners()
 

@@ -174,7 +174,8 @@ def test_a_busy_follower_that_is_always_a_little_behind_stays_ready(seconds_per_
         accepted(group.propose(leader.name, group.create(f"p{number}")))
         group.run_until(lambda: leader.raft.applied_index - busy.raft.applied_index < 3)
         assert is_ready(busy)
-    assert busy.node.health.compute_staleness_seconds() > 5
+        assert busy.node.health.compute_staleness_seconds() < 3, "or it would refuse local reads, and end streams"
+    assert not busy.raft.is_state_current()
 
 
 def test_a_node_lets_its_callers_go_while_it_is_cut_off_but_not_for_an_election(group):
