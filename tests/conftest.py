@@ -44,6 +44,8 @@ os.environ["PATH"] += os.pathsep + str(TEST_TOOLS / "go" / "bin")
 SYSTEM = Path(__file__).parent / "system"
 FAST, SLOW = "not system", "system and not extended"
 """The values of `-m` with which `make test` and `make test-system` run."""
+EXTENDED_TIMEOUT_SECONDS = 600
+"""Some extended tests need over a minute of CPU time, and share the cores with others."""
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -115,6 +117,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 @pytest.hookimpl(tryfirst=True)  # before pytest itself deselects by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
+        if item.get_closest_marker("extended") and not item.get_closest_marker("timeout"):
+            item.add_marker(pytest.mark.timeout(EXTENDED_TIMEOUT_SECONDS))
         if SYSTEM in item.path.parents or item.get_closest_marker("extended"):
             item.add_marker(pytest.mark.system)
         elif item.get_closest_marker("system") and not may_have_slow_tests(item.path):

@@ -87,6 +87,7 @@ def test_neglect_alarms(tmp_path: Path) -> None:
     with Group(1, providers=providers) as group:
         leader = group.leading()
         accepted(group.propose(leader.name, group.create("atlas")))
+        accepted(group.propose(leader.name, group.command(leader.name, "BACKUP_FINISHED", {"index": 1})))
         group.run_until(lambda: leader.node.machine.registry.get_newest_fact("policy", "policy") is not None)
         group.converge()
         for host in group.live():

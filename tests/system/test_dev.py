@@ -189,5 +189,6 @@ def test_a_demo_that_cannot_finish_says_why_and_leaves_nothing(cause, user):
         assert demo.interrupt() == 130 and "interrupted before its verdict" in demo.read_log()
     else:
         os.kill(int(next(user.home.rglob("sample.pid")).read_text()), signal.SIGTERM)
-        assert demo.wait() == 1 and "cannot finish, because its agents have ended" in demo.read_log()
+        assert demo.wait() == 1  # it may first notice that a member has left its seat
+        assert re.search(r"cannot finish, because its (agents have ended|\w+ cannot work now)", demo.read_log())
     assert all(map(has_ended, processes)) and not user.files()

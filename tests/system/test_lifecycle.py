@@ -56,12 +56,12 @@ async def test_callers_cannot_use_up_the_file_descriptors_of_a_node(found: Found
 async def test_leadership_is_handed_over_by_order_and_before_a_stop(cluster: LiveCluster) -> None:
     before = await cluster.wait_until_ready()
     successor = next(node for node in cluster.nodes if node != before)
-    moved = await asyncio.to_thread(cluster.run_cluster_command, "leader", "transfer", "--to", successor, "-o", "json")
+    transfer = ("leader", "transfer", "--to", successor, "-o", "json")
+    moved = await asyncio.to_thread(cluster.run_cluster_command, *transfer, via=[successor])  # through a follower
     assert json.loads(moved.stdout) == {"from": before, "leader": successor}, moved.stderr
     assert await cluster.wait_until_ready() == successor
     for options, whom, reason in (
         (("--to", successor), {}, "is already the leader"),
-        ((), {"via": [before]}, "none of the endpoints is its address"),
         ((), {"key": "operator"}, "NOT_AUTHORISED"),
     ):
         refused = await asyncio.to_thread(cluster.run_cluster_command, "leader", "transfer", *options, **whom)
