@@ -122,8 +122,8 @@ async def _exit_if_settings_differ(
     if differing := sorted({name for names in comparisons for name in names}.difference(allowed)):
         exit_with_error(
             f"{node} differs from the members in {', '.join(differing)}, so its store is not accepted. Give it their "
-            f"swoosh.toml and restart it, as `apply` does. Then run this command again. If the difference is "
-            f"intended, add {format_allow_options(differing)}"
+            f"swoosh.toml, restart it, and run this command again. If the difference is intended, such as an edit "
+            f"that `apply` can give the members only once all are ready, add {format_allow_options(differing)}"
         )
 
 

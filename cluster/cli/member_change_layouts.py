@@ -35,7 +35,10 @@ class PlatformMemberChange(MemberChangeCommand):
 
     @property
     def _correction_advice(self) -> str:
-        return f"Let {self.files.apply_command} finish."
+        return (
+            f"Let {self.files.apply_command} restart them. If it waits for the new nodes instead, as it does on "
+            "Kubernetes, allow the difference."
+        )
 
     def _get_member_addresses(self, members: MembersRegion) -> dict[str, Address]:
         return {node.name: node.peer for node in self._list_members(members)}

@@ -159,6 +159,19 @@ def test_a_cancelled_change_and_a_new_authority_leave_a_healthy_cluster(platform
     check_cluster(platform)
 
 
+@pytest.mark.extended
+def test_an_edit_that_only_the_new_nodes_have_can_be_allowed(platform):
+    """Kubernetes restarts no member until the new nodes are ready, which they are only after the change."""
+    run_command("bootstrap", platform.path)
+    platform.edit("", projects_per_signer=7)
+    change = begin_growing(platform, "node-4", "node-5")
+    platform.apply("node-4", "node-5")
+    assert "Kubernetes, allow the difference" in run_command(*change, code=1)
+    run_command(*change, "--allow-difference", "projects_per_signer")
+    assert platform.apply() == THREE
+    check_cluster(platform)
+
+
 def test_a_released_cluster_moves_over_with_the_settings_of_its_running_nodes(found, tmp_path):
     try:
         released = unpacked(WITHOUT_PLATFORMS, tmp_path / "released")
