@@ -183,7 +183,7 @@ async def applied(node: str, calls: Sequence[Call]) -> dict[str, int]:
 
     async def read(session: aiohttp.ClientSession) -> None:
         for call in waiting:
-            query = {"project": call.ask.project, "limit": "1000", "consistency": "local", "max_staleness": "3600"}
+            query = {"project": call.ask.project, "limit": "1000", "consistency": "local"}
             async with session.get(f"{node}/wal", params=query, raise_for_status=True) as reply:
                 records = (await reply.json())["records"]
             names = [record["transition_name"] for record in records]
