@@ -9,11 +9,11 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from chaos.acceptance import criteria, replay
 from chaos.acceptance.moves import TIDE_SECONDS, AllRegionMoves
-from chaos.live.crowd import Crowd
+from chaos.live.crowd import PROJECTS, Crowd
 from chaos.live.moves import AGENTS
 from chaos.live.nemesis import Nemesis
 from chaos.live.plans import load
@@ -29,7 +29,7 @@ from cluster.chaos.run import inject_faults_and_observe, run_callers_in_backgrou
 from cluster.config import packaged_chart
 from swoosh.client import ClientError
 
-CALLERS, LOST_SHARE = 12, 0.03
+LOST_SHARE = 0.03
 LICENSE_MS, PRESENCE_MS, SLOW_LICENSE_SECONDS = 8_000, 5_000, 10.0
 PATIENCE_SECONDS = 420.0
 _SIMULATED = (
@@ -38,10 +38,22 @@ _SIMULATED = (
 )
 
 
+class Workload(NamedTuple):
+    """Says how many transitions the nodes must accept at least, and who proposes them.
+
+    The faults take their time however few transitions are wanted, so only pauses make a short run cheap.
+    """
+
+    transitions: int
+    callers: int = 12
+    projects: int = PROJECTS
+    pause_seconds: float = 0.0
+
+
 async def conduct(transitions: int, seed: int, directory: Path) -> RunVerdict:
     """Run the acceptance test, and print its result."""
     print(f"Seed {seed}: three nodes accept {transitions:,} random transitions under faults.", flush=True)
-    evidence = await collect_evidence(transitions, whoosh_traffic.SIZES["small"], seed, directory)
+    evidence = await collect_evidence(Workload(transitions), whoosh_traffic.SIZES["small"], seed, directory)
     regions, lines = criteria.count_by_region(evidence.replay.steps), criteria.judge(evidence)
     print("Transitions by region:", ", ".join(f"{name} {regions[name]:,}" for name in packaged_chart().project.regions))
     print(_SIMULATED, "", f"The hash of the whole state at index {evidence.replay.last_index:,}:", sep="\n")
@@ -53,13 +65,13 @@ async def conduct(transitions: int, seed: int, directory: Path) -> RunVerdict:
 
 
 async def collect_evidence(
-    transitions: int, whoosh: whoosh_traffic.Size, seed: int, directory: Path
+    workload: Workload, whoosh: whoosh_traffic.Size, seed: int, directory: Path
 ) -> criteria.Evidence:
-    """Run until the nodes have accepted so many ``transitions``, and then run WHOOSH's callers on new nodes."""
+    """Run the ``workload`` under faults, and then run WHOOSH's callers on new nodes."""
     require("haproxy")
     plan = Plan(steps=(*load("dead-servers").steps, *load("rolled-back-disk").steps), name="acceptance")
     async with world(plan, directory, seed=seed, windows=f"tidal:{TIDE_SECONDS}") as nemesis:
-        cluster, run = nemesis.cluster, _Run(nemesis, transitions)
+        cluster, run = nemesis.cluster, _Run(nemesis, workload)
         result = await run.drive(plan, directory)
         survey = await cluster.wait_for_equal_states()
         dumps = await dumped(cluster)
@@ -91,8 +103,8 @@ async def collect_evidence(
 class _Run:
     """Injects each fault until it has had its effect. The Decision Records at the sink show how far the run is."""
 
-    def __init__(self, nemesis: Nemesis, transitions: int) -> None:
-        self._nemesis, self._cluster, self._wanted = nemesis, nemesis.cluster, transitions
+    def __init__(self, nemesis: Nemesis, workload: Workload) -> None:
+        self._nemesis, self._cluster, self._workload = nemesis, nemesis.cluster, workload
         sink, kaching = (nemesis.tools.servers[each] for each in (FaultKind.STOP_SINK, FaultKind.STOP_AUTHORITY))
         assert isinstance(sink, Sink)
         assert isinstance(kaching, Authority)
@@ -117,7 +129,14 @@ class _Run:
         cluster.start()
         await cluster.wait_until_ready()
         crowd = Crowd(
-            cluster, journal, CALLERS, self._nemesis.seed, moves=AllRegionMoves(cluster), lost_share=LOST_SHARE
+            cluster,
+            journal,
+            self._workload.callers,
+            self._nemesis.seed,
+            moves=AllRegionMoves(cluster),
+            lost_share=LOST_SHARE,
+            projects=self._workload.projects,
+            pause_seconds=self._workload.pause_seconds,
         )
         observed = await inject_faults_and_observe(
             plan,
@@ -153,10 +172,11 @@ class _Run:
         self._are_members_present = True
         await self._await_next("CONTROL_RECOVERED")
         await self._nemesis.run_steps([FaultStep(do=FaultKind.STOP_TOOL_SERVER, to=FaultTarget.LEADER)])
-        for count in range(self._accepted.total(), self._wanted, 2_000):
+        wanted = self._workload.transitions
+        for count in range(self._accepted.total(), wanted, 2_000):
             await self._wait_until(lambda: self._accepted.total() >= count)  # noqa: B023
             await self._nemesis.run_steps([FaultStep(do=FaultKind.KILL, to=FaultTarget.ANY)])
-        await self._wait_until(lambda: self._accepted.total() >= self._wanted and self._has_covered_all_regions())
+        await self._wait_until(lambda: self._accepted.total() >= wanted and self._has_covered_all_regions())
 
     def _has_covered_all_regions(self) -> bool:
         chart = packaged_chart().project

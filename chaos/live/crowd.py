@@ -66,7 +66,7 @@ class Picture:
 
 
 class Crowd:
-    """So many ``callers`` at a time, on a few projects. They send at least ``proposals``.
+    """So many ``callers`` at a time, on a few ``projects``. They send at least ``proposals``.
 
     A ``lost_share`` of the attempts is dropped: half of them before the node, and half on the way back.
     """
@@ -81,14 +81,17 @@ class Crowd:
         *,
         moves: PreparationMoves | None = None,
         lost_share: float = 0.0,
+        projects: int = PROJECTS,
+        pause_seconds: float = 0.0,
     ) -> None:
         self.cluster_id, self.nodes, self._journal = cluster.cluster_id, cluster.nodes, journal
         self._keys = {name: cluster.load_key(name) for name in SIGNERS}
         self.proposals, self.seed = proposals, seed
         self.sent = self.duplicated = self.reordered = self.dropped = 0
         self._moves, self._lost_share = moves or PreparationMoves(cluster), lost_share
+        self._pause_seconds = pause_seconds
         self._callers = [random.Random(f"{seed}/{number}") for number in range(callers)]
-        self._pictures = {f"p-{number:02}": Picture() for number in range(PROJECTS)}
+        self._pictures = {f"p-{number:02}": Picture() for number in range(projects)}
         self._names = {key.principal: name for name, key in self._keys.items()}
         self._transport = HttpTransport()
         self._serial = 0
@@ -113,6 +116,7 @@ class Crowd:
                 await self._act(project, name, chance)
             finally:
                 picture.callers -= 1
+            await asyncio.sleep(self._pause_seconds)
 
     def _pick(self, chance: random.Random) -> str:
         """Choose a project, mostly one without another caller: on shared projects, most proposals would be refused."""

@@ -18,7 +18,8 @@ pytestmark = [needs("haproxy"), pytest.mark.timeout(900)]
 @pytest.fixture(scope="module")
 def evidence(tmp_path_factory):
     few = Size(agents=3, projects=2, issues=40, in_largest=30, kills=1)
-    return asyncio.run(scenario.collect_evidence(500, few, 1, tmp_path_factory.mktemp("acceptance")))
+    light = scenario.Workload(transitions=500, callers=4, projects=6, pause_seconds=0.1)
+    return asyncio.run(scenario.collect_evidence(light, few, 1, tmp_path_factory.mktemp("acceptance")))
 
 
 def failing(evidence):

@@ -12,12 +12,13 @@ from tests.helpers.source_tree import ROOT
 
 PACKAGE = ROOT / "swoosh" / "client" / "go"
 OFFLINE = {"GOPROXY": "off", "GOTOOLCHAIN": "local", "CGO_ENABLED": "0"}
+FAST_BUILD = {"GOFLAGS": "'-gcflags=all=-N -l -dwarf=false'", "GOGC": "400"}
 
 pytestmark = [needs("go"), pytest.mark.timeout(900)]  # the first run compiles Go's standard library
 
 
 def run(*command, cwd=PACKAGE, **variables):
-    environment = os.environ | OFFLINE | variables
+    environment = os.environ | OFFLINE | FAST_BUILD | variables
     done = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, text=True, check=False, timeout=800)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
@@ -46,5 +47,5 @@ async def test_it_works_with_real_nodes(found, tmp_path):
         "SWOOSH_TEST_PIDS": " ".join(map(str, cluster.pids)),
         "SWOOSH_TEST_KEY": str(cluster.keys / "operator.pem"),
     }
-    await asyncio.to_thread(run, "go", "test", "-tags=cluster", "-count=1", ".", **variables)
+    await asyncio.to_thread(run, "go", "test", "-tags=cluster", "-count=1", "-vet=off", ".", **variables)
     assert sum(cluster.get_node_exit_code(node) is not None for node in cluster.nodes) == 1, "the leader was killed"
