@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 from types import SimpleNamespace
 
+import pytest
 from openapi_spec_validator import validate
 
 from cluster.cli import plugins
@@ -41,6 +42,7 @@ async def test_the_description_lists_exactly_the_served_routes(desk: Desk) -> No
     assert described - routes == set(), "in docs/openapi.yaml, but not served"
 
 
+@pytest.mark.system
 def test_the_description_is_valid_openapi() -> None:
     validate(SPEC)
 

@@ -29,6 +29,7 @@ def test_a_seed_gives_the_same_run_with_another_hash_seed():
     assert trace_of(first.stdout) == trace_of(second.stdout)
 
 
+@pytest.mark.system
 def test_the_board_follows_a_plan_and_goals_under_faults():
     result = run(agent_plans.make(21))
     assert result.violation is None, "\n".join([*result.events, str(result.violation)])
@@ -48,6 +49,7 @@ def test_the_target_follows_a_user_who_squashes_and_rewrites():
         pytest.param(53, {TESTED}, marks=pytest.mark.extended),
     ],
 )
+@pytest.mark.system
 def test_workers_test_their_work_before_the_review_under_faults(seed, seen):
     result = run(agent_plans.make(seed))
     assert result.violation is None, "\n".join([*result.events, str(result.violation)])

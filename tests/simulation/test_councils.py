@@ -13,6 +13,7 @@ from tests.simulation.command import simulate, trace_of
 @pytest.mark.parametrize(
     ("seed", "seen"), [(0, {"cycle"}), pytest.param(2, {REPLACED, INTERRUPTED}, marks=pytest.mark.extended)]
 )
+@pytest.mark.system
 def test_a_council_keeps_its_rules(seed, seen):
     result = run(council_plan.make(seed))
     assert result.violation is None, "\n".join([*result.events, f"seed {seed}: {result.violation}"])

@@ -38,6 +38,7 @@ def test_a_seed_gives_the_same_run_with_another_hash_seed(seed: int) -> None:
 
 
 @pytest.mark.parametrize(("seed", "nodes"), [(45, 3), pytest.param(73, 5, marks=pytest.mark.extended)])
+@pytest.mark.system
 def test_a_run_with_faults_acknowledges_removes_and_erases_and_breaks_no_promise(seed: int, nodes: int) -> None:
     result = run(plans.make(seed, nodes))
     assert result.violation is None, f"seed {seed}: {result.violation}"

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -165,7 +166,8 @@ def test_the_sample_turns_its_brief_into_merged_work_and_leaves_nothing(user):
     assert dev.interrupt() == 0 and all(map(has_ended, processes)) and not user.files()
 
 
-def test_the_demo_loses_its_leader_and_ends_with_the_verdict(user):
+def test_the_demo_loses_its_leader_and_ends_with_the_verdict(user, tmp_path):
+    (tmp_path / "bin" / "python3").symlink_to(shutil.which("false"))  # the sample must use the Python of SWOOSH
     demo = user.start("dev", "--demo", "--port", user.port)
     demo.wait_for_log_pattern("Cycle . begins", 200)
     processes, second = descendants(demo), user.start("dev", "--demo")

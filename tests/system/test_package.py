@@ -76,12 +76,13 @@ def test_both_distributions_carry_the_license(built: Path) -> None:
     assert metadata(built)["License-Expression"] == "MIT"
 
 
-def test_the_wheel_carries_the_page_and_the_docs(built: Path) -> None:
+def test_the_wheel_carries_the_page_the_docs_and_the_sample(built: Path) -> None:
     [wheel] = built.glob("*.whl")
     with zipfile.ZipFile(wheel) as archive:
         carried = {"static/index.html", "manual/llms.txt", "manual/docs/clients.md", "manual/docs/reference/facts.md"}
         carried |= {f"manual{path}" for path in MANUAL_FILES}
         assert {f"cluster/http/{name}" for name in carried} <= set(archive.namelist())
+        assert "cluster/standins/sample/project.toml" in archive.namelist()
 
 
 def test_the_long_description_has_no_link_into_the_repository(built: Path) -> None:
@@ -122,6 +123,7 @@ def test_a_single_node_serves(installed: Path, start: Start, tmp_path: Path) -> 
     assert node.signal_and_wait() == 0
 
 
+@pytest.mark.extended
 def test_the_sample_finishes_whatever_python3_is(installed: Path, start: Start, tmp_path: Path) -> None:
     (tmp_path / "python3").symlink_to(shutil.which("false"))
     variables = {f"XDG_{name}_HOME": str(tmp_path / name.lower()) for name in ("CONFIG", "STATE", "CACHE")}

@@ -14,6 +14,7 @@ def patient_followers(monkeypatch):
 
 
 @needs("haproxy")
+@pytest.mark.extended  # test_acceptance.py runs this scenario with fewer issues
 @pytest.mark.timeout(600)
 async def test_each_issue_is_completed_once_although_the_leader_is_killed(tmp_path):
     size = scenario.SIZES["small"]
