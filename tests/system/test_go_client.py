@@ -47,5 +47,5 @@ async def test_it_works_with_real_nodes(found, tmp_path):
         "SWOOSH_TEST_PIDS": " ".join(map(str, cluster.pids)),
         "SWOOSH_TEST_KEY": str(cluster.keys / "operator.pem"),
     }
-    await asyncio.to_thread(run, "go", "test", "-tags=cluster", "-count=1", "-vet=off", ".", **variables)
+    await asyncio.to_thread(run, "go", "test", "-tags=cluster", "-count=1", ".", **variables)
     assert sum(cluster.get_node_exit_code(node) is not None for node in cluster.nodes) == 1, "the leader was killed"
