@@ -8,6 +8,7 @@ import shutil
 import ssl
 import subprocess
 import threading
+from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from importlib.metadata import Distribution, version
 from io import BytesIO
@@ -18,6 +19,7 @@ import jsonschema  # type: ignore[import-untyped]
 import pytest
 import trustme
 
+from chaos.live.outside import Haproxy
 from cluster.chaos.programs import find_free_port
 from cluster.directory import conversion
 from cluster.directory.opening import open_directory
@@ -217,16 +219,27 @@ def test_the_load_balancer_follows_the_nodes_tls(tmp_path, plain_http, is_ours):
     run("sh", "-c", f"{bundle['pack']} | tar -xmf - -C ..", cwd=directory)
     run("haproxy", "-c", "-f", tmp_path / "haproxy.cfg")
 
-    def call(scheme):
-        words = ["curl", "-sk", "--retry", "3", "--retry-connrefused", "--interface", "127.0.0.7"]
-        return subprocess.run([*words, f"{scheme}://127.0.0.1:{port}/state"], capture_output=True, check=False).stdout
+    def call(scheme, *options):
+        words = ["curl", "-sk", *options, "--interface", "127.0.0.7", f"{scheme}://127.0.0.1:{port}/state"]
+        return subprocess.run(words, capture_output=True, check=False).stdout
 
-    with node, subprocess.Popen(["haproxy", "-db", "-f", tmp_path / "haproxy.cfg"]) as haproxy:
+    # HAProxy closes a request without a response if a check marks its node down meanwhile. The first checks do that to
+    # a foreign node, and on a busy machine a late one can do it to ours.
+    retrying = ("--fail", "--retry", "5", "--retry-all-errors")
+    with node, closing(Haproxy(tmp_path, tmp_path / "haproxy.cfg", {}, port)) as haproxy:
         try:
-            assert (b"127.0.0.7" if is_ours else b"OUTCOME_UNKNOWN") in call("https")
-            assert (b"127.0.0.7" in call("http")) == (plain_http == "anybody")
+            haproxy.start()
+            if is_ours:
+                assert call("https", *retrying) == b"127.0.0.7"
+            else:
+                for backend in ("ready", "serving", "first_addresses"):
+                    haproxy.wait_for_log_pattern(f"backend '{backend}' has no server available")
+                assert b"OUTCOME_UNKNOWN" in call("https")
+            if plain_http == "anybody":
+                assert call("http", *retrying) == b"127.0.0.7"
+            else:
+                assert call("http") == b""
         finally:
-            haproxy.kill()
             node.shutdown()
 
 
