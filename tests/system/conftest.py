@@ -1,6 +1,6 @@
 """Real clusters for the slow suite: `swoosh init`, then one `swoosh serve` process per node, on free loopback ports.
 
-`shared` is one cluster for the whole run, for tests that only talk to it. `cluster` is a fresh one, to be killed and
+`shared` is one cluster for all tests of a file that only talk to it. `cluster` is a fresh one, to be killed and
 restarted at will. Both run three nodes that are ready. When a test fails, the end of every node's log is printed.
 """
 
@@ -94,9 +94,9 @@ async def cluster(found: Found) -> LiveCluster:
     return made
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveCluster]:
-    """Three ready nodes that all tests share: use projects of your own, and leave every node running."""
+    """Three ready nodes for all tests of a file: use projects of your own, and leave every node running."""
     made = LiveCluster.create_on_free_ports(tmp_path_factory.mktemp("shared") / "c", "--windows", "always_open")
     try:
         made.start()
