@@ -228,6 +228,7 @@ async def test_a_lost_attempt_is_never_answered_as_not_admitted(
         assert (status, body["code"], body["admitted"]) == (503, "OUTCOME_UNKNOWN", True)
         async with session.get(f"{balancer.url}/state") as read:
             assert (read.status, await read.json(content_type=None)) == (503, json.loads(NOT_ADMITTED))
+        await asyncio.to_thread(balancer.wait_for_log_pattern, "POST /transition")
         (logged,) = (line for line in balancer.read_log().splitlines() if "POST /transition" in line)
         assert " 503 " in logged, "the log has the status that the caller got"
 
