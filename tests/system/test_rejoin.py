@@ -24,6 +24,7 @@ async def test_a_new_store_with_other_settings_is_accepted_only_on_request(found
 
     refused = cluster.run_cluster_command("member", "replace", VICTIM, "--yes")
     assert refused.returncode == 1 and "differs from the members in projects_per_signer" in refused.stderr
+    assert "once all are ready, add --allow-difference projects_per_signer" in refused.stderr
     await replaced(cluster, VICTIM, "--allow-difference", "projects_per_signer")
 
 
