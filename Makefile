@@ -47,7 +47,7 @@ demo: $(STAMP) ## Let a council of scripted agents turn a design brief into merg
 	@$(BIN)/swoosh dev --demo $(OPTIONS)
 
 .PHONY: test
-test: $(STAMP) ## Run the fast tests; about five minutes on two cores (FAILED=1 repeats those that failed; TESTS=)
+test: $(STAMP) ## Run the fast tests; five to nine minutes on two cores (FAILED=1 repeats those that failed; TESTS=)
 	@$(PYTEST) -n 2 $(TESTS)
 
 .PHONY: format
