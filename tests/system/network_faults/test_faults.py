@@ -48,6 +48,7 @@ async def test_a_cut_off_follower_does_not_hold_requests_until_they_time_out(tmp
     assert max(result.longest_call_seconds) < 0.9 * NODE_TIMEOUT_SECONDS
 
 
+@pytest.mark.extended
 async def test_a_rolling_restart_does_not_wait_for_dns(tmp_path):
     result = await run_fault(ROLLING_RESTART, tmp_path, pause_seconds=0.3)
     assert max(result.seconds_without_write) < NODE_TIMEOUT_SECONDS
