@@ -8,6 +8,7 @@ import errno
 import gc
 import logging
 import os
+import re
 import signal
 import socket
 import sys
@@ -20,6 +21,7 @@ import pytest
 import structlog
 from hypothesis import given, settings, strategies
 
+from chaos.live.tools import lacks
 from chaos.scratch_user import TEST_TOOLS, become_scratch_user
 from cluster.agents.git.command import GitError
 from cluster.agents.git.version import require_supported_git
@@ -50,6 +52,7 @@ EXTENDED_TIMEOUT_SECONDS = 600
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "extended: too expensive for CI; implies `system`; `make test-all` runs it")
+    config.addinivalue_line("markers", "needs(programs): starts these optional programs; implies `system`")
 
 
 def pytest_sessionstart() -> None:
@@ -102,7 +105,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @cache
 def may_have_slow_tests(file: Path) -> bool:
-    return SYSTEM in file.parents or "mark.system" in file.read_text(encoding="utf-8")
+    return SYSTEM in file.parents or bool(re.search(r"mark\.system|\bneeds[(_]", file.read_text(encoding="utf-8")))
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -117,6 +120,10 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 @pytest.hookimpl(tryfirst=True)  # before pytest itself deselects by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
+        for mark in item.iter_markers("needs"):
+            item.add_marker(pytest.mark.system)
+            if reasons := list(filter(None, map(lacks, mark.args))):
+                item.add_marker(pytest.mark.skip("; ".join(reasons)))
         if item.get_closest_marker("extended") and not item.get_closest_marker("timeout"):
             item.add_marker(pytest.mark.timeout(EXTENDED_TIMEOUT_SECONDS))
         if SYSTEM in item.path.parents or item.get_closest_marker("extended"):

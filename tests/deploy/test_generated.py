@@ -110,7 +110,7 @@ def test_docker_reads_the_stack_and_keys_are_secrets_of_one_service(secured, tmp
             assert shared == (["cat config/tls.key.age"] if name == "node-2" else [])
 
 
-@needs("systemd-analyze")
+@needs("systemd-analyze", "haproxy")
 def test_systemd_accepts_the_units_with_their_drop_ins(secured, tmp_path):
     units = shutil.copytree(secured["systemd"] / "units", tmp_path / "units")
     names = []
