@@ -24,6 +24,8 @@ PYTEST = $(BIN)/python -m pytest --continue-on-collection-errors -o cache_dir=.p
 USUAL_WORKERS = 3
 SLOW_TESTS = $(PYTEST) -n $(or $(WORKERS),$(USUAL_WORKERS)) --dist loadfile --ignore tests/real_agents
 
+TRACKED_FILES := git -c core.quotePath=false ls-files --deduplicate --error-unmatch .
+
 TOOLS       := $(HOME)/.cache/swoosh-test-tools
 NPM_INSTALL := npm install --silent --no-audit --no-fund --no-package-lock --ignore-scripts --prefix
 
@@ -56,9 +58,10 @@ format: $(STAMP) ## Format the code as `make check` requires
 	@$(BIN)/ruff format --quiet
 
 .PHONY: check
-check: $(STAMP) ## Check style, types, import directions and dependencies
+check: $(STAMP) ## Check style, types, import directions, dependencies and the list of files
 	@failed=; for tool in 'ruff check' 'ruff format --check' mypy lint-imports 'deptry .' 'uv lock --check --quiet'; do \
 	  echo "$$tool"; $(BIN)/$$tool || failed="$$failed, $$tool"; done; \
+	[ ! -e .git ] || $(TRACKED_FILES) | diff .ci/manifest - || failed="$$failed, .ci/manifest (run \`make manifest\`)"; \
 	[ -z "$$failed" ] || { echo "failed:$${failed#,}" >&2; exit 1; }
 
 .PHONY: docs
@@ -132,6 +135,10 @@ compare-rules: $(STAMP) ## Give the same generated logs to the last release and 
 	@$(BIN)/python -m tests.replay.comparison $(OPTIONS)
 
 ##@ Generated files
+
+.PHONY: manifest
+manifest: ## After `git add` or `git rm`: list the files that git tracks in .ci/manifest; packages contain no others
+	@files=$$($(TRACKED_FILES)) && echo "$$files" >.ci/manifest
 
 .PHONY: scenarios
 scenarios: $(STAMP) ## Regenerate the expected output in tests/scenarios; read the diff before you commit it

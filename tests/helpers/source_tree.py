@@ -36,6 +36,11 @@ def parsed(path: Path) -> Source:
     return Source(path.relative_to(ROOT).as_posix(), text, ast.parse(text, path))
 
 
+def read_manifest() -> list[str]:
+    """The paths of the project's own files."""
+    return (ROOT / ".ci" / "manifest").read_text(encoding="utf-8").splitlines()
+
+
 def product() -> tuple[Source, ...]:
     return sources("swoosh", "cluster")
 

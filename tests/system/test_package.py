@@ -4,6 +4,7 @@ Everything else is tested from the source tree, where a file that is missing in 
 tests declare, would never be noticed.
 """
 
+import filecmp
 import os
 import re
 import shutil
@@ -13,6 +14,7 @@ import tarfile
 import zipfile
 from email.message import Message
 from email.parser import BytesParser
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 import pytest
@@ -20,6 +22,7 @@ import pytest
 from chaos.live import BackgroundProgram, find_free_base_port
 from cluster.http.page import MANUAL_FILES
 from tests.docs.pages import read_programs
+from tests.helpers.source_tree import read_manifest
 from tests.system.conftest import Start
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -28,11 +31,28 @@ UV = Path(sys.executable).parent / "uv"
 pytestmark = pytest.mark.timeout(600)
 
 
+STRAY_CONTENT = b"# not " + b"ours\n"
+
+
 @pytest.fixture(scope="module")
-def built(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def checkout(tmp_path_factory):
+    """A copy of the source without git, in which a user has left files in every folder."""
+    folder = tmp_path_factory.mktemp("checkout")
+    for name in read_manifest():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / name, folder / name)
+    for parent in {(folder / name).parent for name in read_manifest()}:
+        (parent / "prod").mkdir()
+        for name in ("prod/ca.key", "prod/tokens", ".env", "mine.py", "mine.md", "mine.yaml", "mine.http"):
+            (parent / name).write_bytes(STRAY_CONTENT)
+    return folder
+
+
+@pytest.fixture(scope="module")
+def built(checkout: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The folder with the wheel and the source distribution."""
     folder = tmp_path_factory.mktemp("built")
-    subprocess.run([UV, "build", "--quiet", "--out-dir", folder], cwd=ROOT, check=True, timeout=110)
+    subprocess.run([UV, "build", "-q", "--sdist", "--wheel", "-o", folder], cwd=checkout, check=True, timeout=110)
     return folder
 
 
@@ -62,6 +82,53 @@ def metadata(built: Path) -> Message:
     with zipfile.ZipFile(wheel) as archive:
         [name] = [name for name in archive.namelist() if name.endswith(".dist-info/METADATA")]
         return BytesParser().parsebytes(archive.read(name))
+
+
+def test_no_distribution_has_a_file_that_only_lies_in_the_checkout(built):
+    [wheel], [source] = built.glob("*.whl"), built.glob("*.tar.gz")
+    with zipfile.ZipFile(wheel) as archive:
+        assert not [name for name in archive.namelist() if archive.read(name) == STRAY_CONTENT]
+    with tarfile.open(source) as archive:
+        assert {name.partition("/")[2] for name in archive.getnames()} == {*read_manifest(), "PKG-INFO"}
+
+
+def is_sent_to_the_builder(name, rules):
+    """In a .dockerignore, the last rule counts that matches the file or one of its folders."""
+    parts = name.split("/")
+    for rule in reversed(rules):
+        pattern = rule.removeprefix("!").removeprefix("**/").split("/")
+        for rest in [parts[at:] for at in range(len(parts))] if "**/" in rule else [parts]:
+            if len(rest) >= len(pattern) and all(map(fnmatchcase, rest, pattern)):
+                return rule.startswith("!")
+    return True
+
+
+def copy_as_an_image_build_does(checkout, image, folder):
+    """Follow the COPY lines of a Containerfile. Return its text."""
+    recipe = (ROOT / "deploy" / image / "Containerfile").read_text()
+    rules = re.findall(r"^[^#\n].*", (ROOT / ".dockerignore").read_text(), re.MULTILINE)
+    for names, target in re.findall(r"^COPY (?!--from)(.+) /?(\S+)$", recipe, re.MULTILINE):
+        for source in (checkout / name for name in names.split()):
+            for file in filter(Path.is_file, [source, *source.rglob("*")]):
+                if is_sent_to_the_builder(file.relative_to(checkout).as_posix(), rules):
+                    copy = folder / target / (file.name if file == source else file.relative_to(source))
+                    copy.parent.mkdir(parents=True, exist_ok=True)
+                    shutil.copy(file, copy)
+    return recipe
+
+
+def test_the_image_installs_the_same_wheel(checkout, built, tmp_path):
+    copy_as_an_image_build_does(checkout, "container", tmp_path)
+    assert not [*tmp_path.rglob("ca.key"), *tmp_path.glob("deploy/compose/prod")]
+    run(UV, "build", "--quiet", "--wheel", cwd=tmp_path)
+    [wheel] = built.glob("*.whl")
+    assert filecmp.cmp(wheel, tmp_path / "dist" / wheel.name, shallow=False)
+
+
+def test_the_load_balancers_image_has_only_its_own_files(checkout, tmp_path):
+    copy_as_an_image_build_does(checkout, "haproxy", tmp_path)
+    answers = {Path(name).name for name in read_manifest() if name.startswith("deploy/haproxy/answers/")}
+    assert {file.name for file in tmp_path.rglob("*") if file.is_file()} == {"haproxy.cfg", *answers}
 
 
 def test_both_distributions_carry_the_license(built: Path) -> None:
@@ -171,15 +238,10 @@ print(files('swoosh').joinpath('statechart.yaml').read_text())
 
 
 @pytest.mark.extended
-def test_the_dockerfile_copies_everything_its_command_needs(tmp_path: Path) -> None:
+def test_the_dockerfile_copies_everything_its_command_needs(checkout: Path, tmp_path: Path) -> None:
     """Runs the build stage without a container: copies the files of its COPY lines, and runs the install command."""
-    recipe = (ROOT / "deploy" / "container" / "Containerfile").read_text()
     source, environment = tmp_path / "source", tmp_path / "opt"
-    source.mkdir()
-    for names in re.findall(r"^COPY (?!--from)(.+) \S+$", recipe, re.MULTILINE):
-        for name in names.split():
-            copy = shutil.copytree if (ROOT / name).is_dir() else shutil.copy
-            copy(ROOT / name, source / name)
+    recipe = copy_as_an_image_build_does(checkout, "container", source)
     [words] = re.findall(r"^RUN uv (.+)$", recipe, re.MULTILINE)
     subprocess.run(
         [UV, *words.split(), "--quiet", "--python", sys.executable],
