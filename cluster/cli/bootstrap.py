@@ -147,9 +147,12 @@ def restore(connection: CommandConnection, path: Path, source: Path, yes: bool) 
 def _exit_if_cluster_serves(connection: CommandConnection, directory: PlatformDirectory) -> None:
     found = run_async_command(fetch_health_of_endpoints(choose_endpoints(connection, directory), connection.timeout))
     if found.leader:
+        running = next(iter(found.reports.values()))["cluster_id"]
+        other = "" if running == directory.cluster_id else f" It is {running}, and not {directory.cluster_id}."
         exit_with_error(
-            f"a cluster still runs at this address, led by {found.leader}, so nothing was changed. For one lost disk, "
-            "run `swoosh member replace`. To go back to older data, stop the nodes first."
+            f"a cluster still runs at this address, led by {found.leader}, so nothing was changed.{other} For one lost "
+            "disk, run `swoosh member replace`. To go back to older data, stop the nodes first. To rehearse in a copy "
+            f"of the directory, give it another address in {directory.settings_path}, and run `swoosh prepare`."
         )
 
 

@@ -10,7 +10,7 @@ import functools
 import importlib
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -55,6 +55,11 @@ def preload_http_library(endpoints: Iterable[str], *, will_write: bool = False) 
         importlib.import_module("aiohttp")
 
 
+def _get_expected_cluster_id() -> str | None:
+    ctx = click.get_current_context(silent=True)
+    return expected.cluster_id if ctx and (expected := known_clusters.get_expected_cluster(ctx)) else None
+
+
 @dataclass(frozen=True, slots=True)
 class CommandConnection:
     """Holds a command's settings for reaching the cluster and printing the result.
@@ -73,6 +78,8 @@ class CommandConnection:
     is_timeout_given: bool = True
     node: str | None = None
     """If this is set, all requests are for that node, whichever one they reach first."""
+    cluster_id: str | None = field(default_factory=_get_expected_cluster_id)
+    """If this is set, nothing is signed for another cluster, or read from one."""
 
     def to_node(self, node: str, endpoint: str) -> CommandConnection:
         """Return a connection to one node, through an endpoint that leads to any."""
@@ -102,7 +109,9 @@ class CommandConnection:
                 budget = self.timeout + START_SECONDS if self.is_timeout_given else UNLIMITED_SECONDS
                 policy = Policy(budget, policy.attempt, pause_max=START_PAUSE_SECONDS)
         token, transport = prefer_given_token(self.token, key), direct_to_node(transport, self.node)
-        return Client(self.endpoints, key=key, token=token, policy=policy, transport=transport)
+        return Client(
+            self.endpoints, key=key, token=token, cluster_id=self.cluster_id, policy=policy, transport=transport
+        )
 
     def run_with_client(
         self, work: Callable[[Client], Coroutine[Any, Any, T]], key: Key | None = None, attempt: float = 5.0
@@ -200,18 +209,28 @@ _endpoint_list_option = click.option(
 )
 
 
-def add_endpoint_options(command: CommandFunction) -> CommandFunction:
-    """Add the options --endpoint and --cluster to ``command``. Either option can supply the cluster's endpoints."""
-    return _endpoint_list_option(known_clusters.cluster_option(command))
+def add_endpoint_options(command: CommandFunction, *, reports_other_cluster: bool = False) -> CommandFunction:
+    """Add the options --endpoint and --cluster to ``command``. Either option can supply the cluster's endpoints.
+
+    If they lead to another cluster than the expected one, the command does not run, unless it reports that itself.
+    """
+
+    @functools.wraps(command)
+    def checked(*before: Any, endpoints: tuple[str, ...], **arguments: Any) -> Any:
+        if expected := known_clusters.get_expected_cluster(click.get_current_context()):
+            expected.exit_if_another_answers(endpoints)
+        return command(*before, endpoints=endpoints, **arguments)
+
+    return _endpoint_list_option(known_clusters.cluster_option(command if reports_other_cluster else checked))
 
 
-def add_connection_options(command: CommandFunction) -> CommandFunction:
+def add_connection_options(command: CommandFunction, *, reports_other_cluster: bool = False) -> CommandFunction:
     """Add --endpoint, --cluster, --token-file, --key, --output and --timeout.
 
     The command gets a ``CommandConnection`` as its first argument.
     """
 
-    @add_endpoint_options
+    @functools.partial(add_endpoint_options, reports_other_cluster=reports_other_cluster)
     @add_credential_options
     @output_option
     @click.option(

@@ -12,6 +12,7 @@ import click
 from cluster import config
 from cluster.cli.connection import CommandConnection, is_option_or_cluster_given
 from cluster.cli.errors import exit_on_storage_error
+from cluster.cli.expected_cluster import ExpectedCluster
 from cluster.cli.known_clusters import pin_loopback_endpoints
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import CommandFunction
@@ -61,13 +62,25 @@ def choose_endpoints(connection: CommandConnection, directory: ClusterDirectory)
     return pin_loopback_endpoints(connection.endpoints, own) if is_option_or_cluster_given("endpoints") else own
 
 
+def find_own_endpoints(connection: CommandConnection, directory: ClusterDirectory) -> tuple[str, ...]:
+    """Return where the cluster of ``directory`` answers. End the command if another one answers in its place."""
+    expected, endpoints = (
+        ExpectedCluster(directory.cluster_id, str(directory.path)),
+        choose_endpoints(connection, directory),
+    )
+    if directory.summary.addresses and not is_option_or_cluster_given("endpoints"):
+        endpoints = (expected.choose_address(directory.summary.addresses),)
+    expected.exit_if_another_answers(endpoints)
+    return endpoints
+
+
 def connect_to_directory(
     connection: CommandConnection, directory: ClusterDirectory, key: Key | None
 ) -> tuple[CommandConnection, Key]:
     """Return a connection to the cluster of ``directory``, and its admin's key, unless the user has named others."""
     admin = key if key and is_option_or_cluster_given("key") else directory.load_admin_key()
-    endpoints, token = choose_endpoints(connection, directory), prefer_given_token(connection.token, admin)
-    return replace(connection, endpoints=endpoints, token=token, own_nodes=None), admin
+    endpoints, token = find_own_endpoints(connection, directory), prefer_given_token(connection.token, admin)
+    return replace(connection, endpoints=endpoints, token=token, own_nodes=None, cluster_id=directory.cluster_id), admin
 
 
 def print_apply_advice(directory: PlatformDirectory) -> None:

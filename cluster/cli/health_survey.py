@@ -70,16 +70,19 @@ class ClusterHealth(IntEnum):
 class StateHashAgreement(NamedTuple):
     """Says how many nodes have the same state.
 
-    ``agreeing`` out of ``nodes`` report the state hash ``cluster_hash`` at the log index ``at_index``.
+    ``agreeing`` out of ``nodes`` report the state hash ``cluster_hash`` at the log index ``at_index``. A further
+    ``at_other_index`` have answered at another moment, so that their hashes cannot be compared.
     """
 
     agreeing: int
     nodes: int
     at_index: int
     cluster_hash: str
+    at_other_index: int = 0
 
     def __str__(self) -> str:
-        return f"{self.agreeing} of {self.nodes} at index {self.at_index} {self.cluster_hash}"
+        others = f" ({self.at_other_index} more answered at another index)" if self.at_other_index else ""
+        return f"{self.agreeing} of {self.nodes} at index {self.at_index} {self.cluster_hash}{others}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -239,6 +242,15 @@ class ClusterHealthSurvey:
         silent = self.silent.keys() & self.member_ids or self.silent  # a member may also be a silent endpoint
         return StateHashAgreement(agreeing, len(self.reports) + len(silent), index, cluster_hash)
 
+    def compare_states(self) -> StateHashAgreement | None:
+        """Return the largest agreeing group. Nodes that are only at another index do not count against it."""
+        group = self.find_largest_agreeing_group()
+        if group is None or self._have_node_states_diverged():
+            return group
+        indexes = [each["consensus"]["last_applied"] for each in self.reports.values() if each["cluster_hash"]]
+        others = len(indexes) - indexes.count(group.at_index)
+        return group._replace(nodes=group.nodes - others, at_other_index=others)
+
     def iter_table_rows(self) -> Iterator[tuple[Any, ...]]:
         """Yield one row of the status table for each node.
 
@@ -374,7 +386,9 @@ async def fetch_health_of_members(
     if stopped := build_survey_if_nodes_stopped(connection):
         return stopped
     found = (
-        await fetch_health_of_endpoints(connection.endpoints, connection.timeout, project, token=connection.token)
+        await fetch_health_of_endpoints(
+            connection.endpoints, connection.timeout, project, connection.cluster_id, connection.token
+        )
     ).exclude_removed_members()
     return await add_remaining_members(found, connection.timeout, connection.token, project, with_joining=with_joining)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import click
@@ -62,7 +63,7 @@ STATUS_COLUMNS = (
 
 @click.command(epilog="Example: swoosh status --endpoint http://127.0.0.1:8101 --endpoint http://127.0.0.1:8102")
 @click.option("--watch", is_flag=True, help="Repeat every second, until interrupted.")
-@add_connection_options
+@partial(add_connection_options, reports_other_cluster=True)
 def status(connection: CommandConnection, watch: bool) -> None:
     """Show each node with its problems and its disk, and how many more nodes may fail.
 
@@ -75,7 +76,9 @@ def status(connection: CommandConnection, watch: bool) -> None:
 
     async def look() -> ClusterHealthSurvey:
         first, (members, refusal) = await asyncio.gather(
-            fetch_health_of_endpoints(connection.endpoints, patience, token=connection.token),
+            fetch_health_of_endpoints(
+                connection.endpoints, patience, cluster_id=connection.cluster_id, token=connection.token
+            ),
             fetch_member_reports(connection.endpoints, patience, connection.token),
         )
         found = await add_remaining_members(first.exclude_removed_members(), patience, connection.token)
@@ -107,7 +110,7 @@ def print_cluster_status(found: ClusterHealthSurvey, *, as_json: bool = False) -
     """Print the output of ``swoosh status`` for the survey ``found``: the table of nodes, any warnings, and a
     summary.
     """
-    agreement, projects = found.find_largest_agreeing_group(), found.projects.get("projects", [])
+    agreement, projects = found.compare_states(), found.projects.get("projects", [])
     if as_json:
         agree = agreement._asdict() if agreement else None
         said = {"nodes": found.reports, "members": found.members, "silent": found.silent, "leader": found.leader}
@@ -149,7 +152,7 @@ def print_cluster_status(found: ClusterHealthSurvey, *, as_json: bool = False) -
 
 @click.command(epilog="Example: swoosh health --project atlas")
 @project_option
-@add_connection_options
+@partial(add_connection_options, reports_other_cluster=True)
 def health(connection: CommandConnection, project: str) -> None:
     """Print the cluster's health in one word, for scripts and monitoring.
 

@@ -1,7 +1,7 @@
 """Finds the cluster that a command uses.
 
 ``--cluster NAME`` reads endpoints, key and token from ``~/.config/swoosh/NAME.toml``. If there is no such file,
-NAME may be a cluster's directory, which gives its address and its admin's key.
+NAME may be a cluster's directory, which gives its address and its admin's key, and the id that the cluster must have.
 
 The command line takes precedence, then the named cluster, then the environment. So a variable that was set for one
 cluster never applies to another. Without any of these, a command in a git repository uses the cluster and project that
@@ -27,6 +27,7 @@ from click.shell_completion import CompletionItem
 from cluster.agents.git.command import GitError
 from cluster.agents.home import ClusterMembershipFile, RepositoryHome, find_repository_home, get_user_config_folder
 from cluster.agents.local import dev_record
+from cluster.cli.expected_cluster import ExpectedCluster
 from cluster.network.ports import is_closed_local_port
 from cluster.runtime.paths import exists, is_dir
 from swoosh import text
@@ -34,7 +35,8 @@ from swoosh.client import pins
 from swoosh.client.local_reads import is_plain_loopback_url
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:8101"
-_META, _DEV, _DIRECTORY = "swoosh.cluster", "swoosh.dev", "swoosh.directory"
+CLUSTER_ID_VARIABLE = "SWOOSH_CLUSTER_ID"
+_META, _DEV, _DIRECTORY, _EXPECTED = "swoosh.cluster", "swoosh.dev", "swoosh.directory", "swoosh.expected"
 
 
 def read_token_variable() -> str | None:
@@ -115,7 +117,8 @@ def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | Non
         if exists(path) or not is_dir(Path(name)):
             named = ClusterMembershipFile.read(path)
         else:
-            named = ctx.meta[_DIRECTORY] = _read_directory(name)
+            named, ctx.meta[_EXPECTED] = _read_directory(name)
+            ctx.meta[_DIRECTORY] = named
     except FileNotFoundError:
         others = ", ".join(_list_cluster_names()) or "none"
         raise click.BadParameter(f"there is no {path}; known clusters: {others}") from None
@@ -125,21 +128,34 @@ def _load_cluster_option(ctx: click.Context, _: click.Parameter, name: str | Non
     ctx.meta[_META] = own if own and _matches_workspace_cluster(named, own) else named
 
 
-def _read_directory(name: str) -> ClusterMembershipFile:
-    """Return the address and the admin's key of the cluster whose directory is ``name``."""
+def _read_directory(name: str) -> tuple[ClusterMembershipFile, ExpectedCluster]:
+    """Return the address, the admin's key and the id of the cluster whose directory is ``name``."""
     from cluster.directory.summary import ADMIN_KEY_FILE, ClusterSummary
 
     path = Path(name).absolute()
     try:
-        endpoint = ClusterSummary.read(path).endpoint
+        summary = ClusterSummary.read(path)
     except ValueError as error:
         raise click.BadParameter(str(error)) from None
     key = str(path / ADMIN_KEY_FILE) if exists(path / ADMIN_KEY_FILE) else ""
-    if endpoint:
-        return ClusterMembershipFile((endpoint,), key=key)
+    expected = ExpectedCluster(summary.cluster_id, name)
+    if summary.addresses:
+        return ClusterMembershipFile((expected.choose_address(summary.addresses),), key=key), expected
     from cluster.directory.opening import open_directory  # takes long to load
 
-    return ClusterMembershipFile(tuple(open_directory(path).urls.values()), key=key)
+    return ClusterMembershipFile(tuple(open_directory(path).urls.values()), key=key), expected
+
+
+def get_expected_cluster(ctx: click.Context) -> ExpectedCluster | None:
+    """Return the only cluster that the command may use, unless it takes whichever answers.
+
+    SWOOSH_CLUSTER_ID counts only for the addresses in SWOOSH_ENDPOINTS.
+    """
+    uses_variable = ctx.get_parameter_source("endpoints") is ParameterSource.ENVIRONMENT
+    if uses_variable and not get_selected_cluster(ctx).endpoints and (named := os.environ.get(CLUSTER_ID_VARIABLE)):
+        return ExpectedCluster(named, CLUSTER_ID_VARIABLE)
+    found: ExpectedCluster | None = ctx.meta.get(_EXPECTED)
+    return found
 
 
 def get_directory_endpoints(ctx: click.Context) -> tuple[str, ...]:

@@ -51,7 +51,9 @@ async def _transfer_leadership(connection: CommandConnection, key: Key, successo
     clock = SystemClock()
     deadline = clock.monotonic() + connection.timeout
     while clock.monotonic() < deadline:
-        after = (await fetch_health_of_endpoints(connection.endpoints, connection.timeout)).leader
+        after = (
+            await fetch_health_of_endpoints(connection.endpoints, connection.timeout, cluster_id=connection.cluster_id)
+        ).leader
         if after not in (None, before):
             return before, after
         await clock.sleep(POLL_INTERVAL_SECONDS)
@@ -60,7 +62,7 @@ async def _transfer_leadership(connection: CommandConnection, key: Key, successo
 
 async def find_leader(connection: CommandConnection) -> tuple[str, str]:
     """Return the leader of the newest term, and an endpoint that leads to it. End the command if there is none."""
-    found = await fetch_health_of_endpoints(connection.endpoints, connection.timeout)
+    found = await fetch_health_of_endpoints(connection.endpoints, connection.timeout, cluster_id=connection.cluster_id)
     if found.leader is None:  # a balancer may have chosen a node that is cut off
         found = await add_remaining_members(found, connection.timeout, connection.token)
     if (name := found.leader) is None:

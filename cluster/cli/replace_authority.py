@@ -20,7 +20,7 @@ import msgspec
 
 from cluster import config
 from cluster.cli.connection import CommandConnection, add_connection_options, is_option_or_cluster_given
-from cluster.cli.directory_options import choose_endpoints, exit_on_directory_error
+from cluster.cli.directory_options import exit_on_directory_error, find_own_endpoints
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, run_async_command
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FOLDER, yes_option
@@ -130,7 +130,7 @@ def replace_authority(
     """
     with exit_on_directory_error():
         files = open_directory(directory)
-        endpoints = choose_endpoints(connection, files)
+        endpoints = find_own_endpoints(connection, files)
         token = (
             connection.token
             if is_option_or_cluster_given("token") or is_option_or_cluster_given("reading_key")

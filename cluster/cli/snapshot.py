@@ -115,14 +115,16 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
         run_async_command(_report_finished_backup(connection, key, contents))
     if keep:
         with exit_on_storage_error():
-            for old in backup.prune_backups(place, contents.cluster_id, keep):
+            for old in backup.prune_backups(written, keep):
                 print_message(f"removed {old}")
     print_json(contents) if connection.is_json_output else _print_backup(written, contents)
 
 
 async def _choose_snapshot_node(connection: CommandConnection) -> HealthReport:
     """Return the health report of the node that is to take a snapshot. One that is not ready may have old data."""
-    found = await fetch_health_of_endpoints(connection.endpoints[:1], connection.timeout)
+    found = await fetch_health_of_endpoints(
+        connection.endpoints[:1], connection.timeout, cluster_id=connection.cluster_id
+    )
     if not found.reports:
         exit_with_error("; ".join(found.silent.values()))
     [first] = found.reports.values()
@@ -181,7 +183,10 @@ async def _save_backup(connection: CommandConnection, key: Key, report: HealthRe
     async with connection.create_client(key) as client:
         listing = await _request_snapshot(connection, key, report)
         if is_dir(file):
-            file = backup.build_backup_path(file, report["cluster_id"], listing["snapshots"][-1]["lastAppliedIndex"])
+            index, state = (listing["snapshots"][-1][name] for name in ("lastAppliedIndex", "cluster_hash"))
+            with exit_on_storage_error():
+                prefix = backup.choose_backup_prefix(file, report["cluster_id"], report.get("bootstrap"), index, state)
+            file = backup.build_backup_path(file, prefix, index)
             if exists(file):
                 with exit_on_storage_error():
                     backup.verify_backup(file)

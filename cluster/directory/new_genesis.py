@@ -68,7 +68,12 @@ def give_new_genesis(
     paths = {name: directory.path / name for name in (*files, NODE_LIST_FILE_NAME)}
     previous = {name: path.read_bytes() for name, path in paths.items() if exists(path)}
     summary = replace(
-        directory.summary, cluster_id=cluster_id(genesis), nodes=rows, origin=describe_origin(earlier), conversion=None
+        directory.summary,
+        cluster_id=cluster_id(genesis),
+        nodes=rows,
+        origin=describe_origin(earlier),
+        conversion=None,
+        earlier_endpoints=(),
     )
     directory.commit(summary, place_in_folder(f"{PREVIOUS_FOLDER}/{directory.cluster_id}", previous) | files)
     return NewGenesis(genesis, tuple(paths[name] for name in new_keys))

@@ -115,12 +115,13 @@ class PlatformDirectory(ClusterDirectory):
     def endpoints(self) -> tuple[str, ...]:
         return tuple(self.urls.values()) if self.summary.conversion is Conversion.BEGUN else (self.endpoint,)
 
-    def compute_endpoint(self) -> str:
-        """Return the address that follows from the present settings.
+    def compute_endpoint(self, host: str | None = None) -> str:
+        """Return the address that follows from the present settings, or that of the load balancer on ``host``.
 
         With TLS, it pins the certificate's key. So it needs no trusted authority, and works through a forwarded port.
         """
-        url = f"http://{format_address(self.platform.find_endpoint(self.path, self.nodes))}"
+        usual, port = self.platform.find_endpoint(self.path, self.nodes)
+        url = f"http://{format_address((host or usual, port))}"
         if (certificate := self.read_caller_certificate()) is None:
             return url
         key = certificate.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)

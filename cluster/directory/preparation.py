@@ -11,6 +11,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from cluster.config import Misconfigured
+from cluster.directory.bootstrap_record import BOOTSTRAP_FILE_NAME
 from cluster.directory.checks import check_directory, list_host_names
 from cluster.directory.files import BACKUP_FOLDER, CONFIG_FOLDER, HELPER_FOLDER, replace_file_keeping_owner
 from cluster.directory.platform_directory import APPLY_FILE, NODE_FILE_NAMES, PlatformDirectory
@@ -39,7 +40,8 @@ CDPATH='' cd -- "$(dirname -- "$0")"
 swoosh prepare "$PWD"
 applied=$(sh {GENERATED_FOLDER}/{REVISION_SCRIPT} "$@")
 swoosh prepare "$PWD" --applied "$applied"
-exec sh {GENERATED_FOLDER}/{APPLY_SCRIPT} "$@"
+sh {GENERATED_FOLDER}/{APPLY_SCRIPT} "$@"
+swoosh prepare "$PWD" --finished
 """
 
 
@@ -80,11 +82,25 @@ def prepare_directory(directory: PlatformDirectory, clock: Clock) -> Preparation
     )
     _update_folder(path / GENERATED_FOLDER, directory.platform.render_files(cluster))
     replace_file_keeping_owner(path / APPLY_FILE, _APPLY_TEXT.encode(), mode=0o755)
-    if endpoint != directory.summary.endpoint:
-        directory.commit(replace(directory.summary, endpoint=endpoint), {})
+    _record_endpoints(directory, endpoint)
     folders = [each for job in (helper, backup) for each in sorted(job.folder.iterdir()) if is_dir(each)]
     left_out = (f"{each} is left out; only the files directly in {each.parent} are applied" for each in folders)
     return Preparation(cluster, [*checked.warnings, *left_out])
+
+
+def _record_endpoints(directory: PlatformDirectory, endpoint: str) -> None:
+    """Record the cluster's address. One that has run keeps its earlier ones, since `apply` may stop at any point."""
+    old, has_run = directory.summary, directory.is_converted or exists(directory.path / BOOTSTRAP_FILE_NAME)
+    earlier = (old.endpoint, *old.earlier_endpoints) if has_run and old.endpoint else ()
+    spare = map(directory.compute_endpoint, directory.platform.list_balancer_hosts(directory.path, directory.nodes))
+    new = replace(
+        old,
+        endpoint=endpoint,
+        earlier_endpoints=tuple(each for each in earlier if each != endpoint),
+        spare_endpoints=tuple(each for each in dict.fromkeys(spare) if each != endpoint),
+    )
+    if new != old:
+        directory.commit(new, {})
 
 
 def _describe_files(folder: Path, names: Iterable[str]) -> FileSet:

@@ -49,6 +49,15 @@ class ClusterSummary(msgspec.Struct, frozen=True, omit_defaults=True):
     endpoint: str | None = None
     """Is the cluster's one address, as of the last `swoosh prepare`."""
     conversion: Conversion | None = None
+    earlier_endpoints: tuple[str, ...] = ()
+    """The cluster may still be at one of these, until `apply` has finished a change of address or certificate."""
+    spare_endpoints: tuple[str, ...] = ()
+    """Lists the load balancers on other machines."""
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """List where to look for the cluster, in order. There are none until `swoosh prepare` has run."""
+        return (self.endpoint, *self.earlier_endpoints, *self.spare_endpoints) if self.endpoint else ()
 
     @classmethod
     def read(cls, directory: Path) -> ClusterSummary:

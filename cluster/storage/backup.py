@@ -37,6 +37,7 @@ STORE_FOLDER_PREFIX = "store/"
 HISTORY_FOLDER_PREFIX = "history/"
 BACKUP_FILE_SUFFIX = ".tar.gz"
 DAY_SECONDS = 86_400
+_BOOTSTRAP_CHARS = 12
 GZIP_LEVEL = 1
 """Sets the gzip compression level of backups. Higher levels take several times as long, and save only a few percent."""
 _INVALID_ARCHIVE_ERRORS = (gzip.BadGzipFile, EOFError, zlib.error, tarfile.TarError)
@@ -148,25 +149,51 @@ def open_backup_for_writing(path: Path) -> Iterator[gzip.GzipFile]:
         verify_backup(draft)
 
 
-def build_backup_path(directory: Path, cluster_id: str, index: int) -> Path:
-    """Return the path in ``directory`` for the backup of the cluster ``cluster_id`` at the log index ``index``."""
-    return directory / f"{cluster_id}-{index}{BACKUP_FILE_SUFFIX}"
+def choose_backup_prefix(directory: Path, cluster_id: str, bootstrap: str | None, index: int, cluster_hash: str) -> str:
+    """Return how the names of a cluster's backups in ``directory`` begin, given its state at the log index ``index``.
 
-
-def prune_backups(directory: Path, cluster_id: str, keep: int) -> list[Path]:
-    """Remove all but the newest ``keep`` backups of a cluster from ``directory``, and return the removed paths.
-
-    A file counts as a backup only if its name has the form that ``build_backup_path`` produces. Also remove temporary
-    files that are a day older than the newest backup, because the processes that wrote them must have been killed.
+    A cluster that is bootstrapped again has the same id and another log, so the indexes of its backups do not compare
+    with the earlier ones. The bare id belongs to the bootstrap that a hidden file names. Others add their hash.
     """
-    by_index = {}
-    for path in directory.glob(f"{cluster_id}-*{BACKUP_FILE_SUFFIX}"):
-        index = path.name.removeprefix(f"{cluster_id}-").removesuffix(BACKUP_FILE_SUFFIX)
-        if index.isdecimal():
-            by_index[int(index)] = path
-    old = [by_index[index] for index in sorted(by_index)[:-keep]]
+    if bootstrap is None:
+        return cluster_id
+    note, longer = directory / f".{cluster_id}.bootstrap", f"{cluster_id}-{bootstrap[-_BOOTSTRAP_CHARS:]}"
+    if exists(note):
+        return cluster_id if note.read_bytes() == bootstrap.encode() else longer
+    if _list_backups(directory, longer) or any(
+        other > index or read_backup_table_of_contents(path).offer.manifest.cluster_hash != cluster_hash
+        for other, path in _list_backups(directory, cluster_id).items()
+        if other >= index
+    ):
+        return longer
+    with durable.replace_file_atomically(note) as draft:
+        draft.write_bytes(bootstrap.encode())
+    return cluster_id
+
+
+def build_backup_path(directory: Path, prefix: str, index: int) -> Path:
+    """Return the path in ``directory`` for a backup at the log index ``index``."""
+    return directory / f"{prefix}-{index}{BACKUP_FILE_SUFFIX}"
+
+
+def _list_backups(directory: Path, prefix: str) -> dict[int, Path]:
+    """Map log indexes to the files whose names have the form that ``build_backup_path`` produces."""
+    paths = directory.glob(f"{prefix}-*{BACKUP_FILE_SUFFIX}")
+    indexes = {path.name.removeprefix(f"{prefix}-").removesuffix(BACKUP_FILE_SUFFIX): path for path in paths}
+    return {int(index): path for index, path in indexes.items() if index.isdecimal()}
+
+
+def prune_backups(written: Path, keep: int) -> list[Path]:
+    """Remove the backups with the prefix of ``written``, except for it and the newest ``keep``. Return their paths.
+
+    Also remove temporary files that are a day older than the newest backup, because the processes that wrote them must
+    have been killed.
+    """
+    directory, prefix = written.parent, written.name.rpartition("-")[0]
+    by_index = _list_backups(directory, prefix)
+    old = [by_index[index] for index in sorted(by_index)[:-keep] if by_index[index] != written]
     newest = max((path.stat().st_mtime for path in by_index.values()), default=0)
-    drafts = directory.glob(f"{cluster_id}-*{BACKUP_FILE_SUFFIX}{durable.DRAFT_SUFFIX}")
+    drafts = directory.glob(f"{prefix}-*{BACKUP_FILE_SUFFIX}{durable.DRAFT_SUFFIX}")
     old += [path for path in drafts if path.stat().st_mtime < newest - DAY_SECONDS]
     for path in old:
         path.unlink()

@@ -289,6 +289,15 @@ def test_agreement_counts_equal_states_at_equal_indices() -> None:
     assert surveyed(report("n1", cluster_hash=None)).find_largest_agreeing_group() is None
 
 
+@pytest.mark.parametrize(("state", "expected"), [("a", "2 of 2"), ("b", "1 of 3")])
+def test_status_counts_only_another_state_at_the_same_index_as_a_disagreement(capsys, state, expected):
+    print_cluster_status(
+        surveyed(report("n1"), report("n2", cluster_hash=f"sha256-{state * 64}"), report("n3", index=6))
+    )
+    last = capsys.readouterr().out.splitlines()[-1]
+    assert last.startswith(f"agree: {expected} at index 7") and ("1 more answered" in last) == (state == "a")
+
+
 def test_status_shows_a_silent_node_as_the_leader_reports_it(capsys: pytest.CaptureFixture[str]) -> None:
     print_cluster_status(surveyed(report("n1"), report("n2"), silent=1))
     out, err = capsys.readouterr()

@@ -3,9 +3,11 @@
 import json
 import shutil
 from functools import partial
+from shlex import quote
 
 import pytest
 
+from cluster.config import Misconfigured
 from cluster.config.editing import set_toml_keys
 from cluster.directory import files
 from cluster.directory.licenses import read_license
@@ -28,7 +30,7 @@ from tests.helpers.terminal import run_command, swoosh
 def original(tmp_path_factory):
     path = tmp_path_factory.mktemp("original") / "c"
     said = run_command("init", path, "--for", "kubernetes")
-    assert f"  {path}/apply\n" in said and f"  swoosh bootstrap {path}\n" in said
+    assert f"  {quote(str(path / 'apply'))}\n" in said and f"  swoosh bootstrap {quote(str(path))}\n" in said
     return path
 
 
@@ -125,7 +127,7 @@ def test_tls_needs_a_sealed_key_and_changes_the_address(directory):
     (authority := Authority(directory.config_folder)).issue()
     pin = pin_of(authority)
     edit(directory, "http", tls_certificate="tls.crt", tls_key="tls.key")
-    assert f"swoosh keys seal {authority.key}" in run_command("prepare", directory.path, code=1)
+    assert f"swoosh keys seal {quote(str(authority.key))}" in run_command("prepare", directory.path, code=1)
     run_command("keys", "seal", authority.key)
     edit(directory, "http", tls_key="tls.key.age")
     assert "Delete it" in run_command("prepare", directory.path, code=1)
@@ -134,6 +136,35 @@ def test_tls_needs_a_sealed_key_and_changes_the_address(directory):
     cluster = prepare(directory)
     assert (directory.endpoint, cluster.tls_names) == (f"https://{pin}@127.0.0.1:8080", ("localhost", "127.0.0.1"))
     assert "tls.key.age" in cluster.config.digests and "authority.crt" not in cluster.config.digests
+
+
+def test_a_running_cluster_keeps_its_addresses_until_an_apply_has_finished(directory, unused_tcp_port_factory):
+    urls = [f"http://127.0.0.1:{unused_tcp_port_factory()}" for _ in range(3)]
+    for url in urls:
+        directory.settings_path.write_text(f"endpoint: {url.removeprefix('http://')}")
+        prepare(directory)
+        (directory.path / "bootstrap.json").touch()
+    assert list(directory.summary.addresses) == urls[::-1]
+    run_command("prepare", directory.path, "--finished")
+    assert open_platform_directory(directory.path).summary.addresses == (urls[-1],)
+
+
+def test_an_expired_certificate_is_refused(directory):
+    class LaterClock(SystemClock):
+        def wall_us(self):
+            return super().wall_us() + 2 * 86_400 * 10**6
+
+    run_command("certs", "renew", directory.path, "--days", 1)
+    with pytest.raises(Misconfigured, match="the certificate of node-1 has expired"):
+        prepare_directory(directory, LaterClock())
+
+
+@pytest.mark.parametrize("file", ["node-2/age.key", "helper/.gitconfig", "backup/backup.pem", "values.yaml"])
+def test_a_change_of_any_applied_file_makes_a_revision(directory, file):
+    before = prepare(directory).revision
+    with (directory.path / file).open("a") as stream:
+        stream.write("\n")
+    assert prepare(directory).revision != before
 
 
 def test_an_outdated_copy_is_refused_until_its_owner_insists(directory, tmp_path):

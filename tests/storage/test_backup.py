@@ -146,8 +146,9 @@ def test_only_the_newest_backups_of_the_cluster_are_kept(tmp_path: Path) -> None
     ours = [backup.build_backup_path(tmp_path, "swoosh-a", index) for index in (9, 80, 700)]
     for path in (*ours, *others):
         path.touch()
-    assert backup.prune_backups(tmp_path, "swoosh-a", 2) == ours[:1]
-    assert backup.prune_backups(tmp_path, "swoosh-a", 2) == []
+    assert backup.prune_backups(ours[0], 2) == [], "the one that was just written stays"
+    assert backup.prune_backups(ours[2], 2) == ours[:1]
+    assert backup.prune_backups(ours[2], 2) == []
     assert sorted(tmp_path.iterdir()) == sorted((*others, *ours[1:]))
 
 
@@ -157,5 +158,21 @@ def test_what_a_killed_backup_left_is_removed_a_day_later(tmp_path: Path) -> Non
     for path, hour in ((killed, 1), (running, 20), (paths[2], 26)):
         path.touch()
         os.utime(path, (0, hour * 3600))
-    assert backup.prune_backups(tmp_path, "swoosh-a", 1) == [killed]
+    assert backup.prune_backups(paths[1], 1) == [killed]
     assert sorted(tmp_path.iterdir()) == sorted([running, paths[2]])
+
+
+@pytest.mark.parametrize("is_from_earlier_release", [False, True])
+def test_a_second_bootstrap_prunes_only_its_own_backups(tmp_path, is_from_earlier_release):
+    def save(bootstrap, index):
+        prefix = backup.choose_backup_prefix(tmp_path, "swoosh-a", bootstrap, index, "state")
+        (path := backup.build_backup_path(tmp_path, prefix, index)).touch(exist_ok=False)
+        backup.prune_backups(path, 1)
+
+    for index in (8, 9):
+        save(None if is_from_earlier_release else "111", index)
+    for index in (3, 9, 20):
+        save("222", index)
+    assert {path.name for path in tmp_path.glob("*.gz")} == {"swoosh-a-9.tar.gz", "swoosh-a-222-20.tar.gz"}
+    save("111", 10)
+    assert {path.name for path in tmp_path.glob("*.gz")} == {"swoosh-a-10.tar.gz", "swoosh-a-222-20.tar.gz"}

@@ -28,6 +28,7 @@ from cluster.directory.platforms.platform import (
     NodeDescription,
     NodeLocation,
     PlatformName,
+    build_client_variables,
     build_node_variables,
     find_deploy_path,
     render_converted_disks,
@@ -183,7 +184,7 @@ def _define_client(
     definition = {
         "entrypoint": ["sh", "-c"],
         "command": [word.replace("$", "$$") for word in (script, kind, *arguments)],
-        "environment": {"SWOOSH_ENDPOINTS": url, "HOME": DATA_PATH, "TMPDIR": DATA_PATH},
+        "environment": build_client_variables(cluster, url) | {"HOME": DATA_PATH, "TMPDIR": DATA_PATH},
         "volumes": [_mount_disk(cluster, settings.disks.get(kind, f"{settings.name}_{kind}"))],
         "healthcheck": {"disable": True},  # the image's check is for a node
         "init": True,

@@ -150,6 +150,10 @@ class Platform(ABC):
     def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
         """Return the content of ``GENERATED_FOLDER`` by relative path, with both scripts and without private keys."""
 
+    def list_balancer_hosts(self, directory: Path, nodes: Sequence[NodeLocation]) -> Sequence[str]:
+        """List the machines that are known to have a load balancer at the endpoint's port."""
+        return ()
+
     def read_named_disks(self, directory: Path) -> Mapping[str, str]:
         """Read the disks that the user has named for services in ``settings_file``. A restore cannot replace these."""
         return {}
@@ -174,6 +178,11 @@ def build_node_variables(node: str, *, secrets: str, data: str) -> dict[str, str
         "SWOOSH_KEY": f"{secrets}/node.pem.age",
         "SWOOSH_PEER_CERTIFICATES": secrets,
     }
+
+
+def build_client_variables(cluster: ClusterDescription, *urls: str) -> dict[str, str]:
+    """Return the variables with which the helper and the backups reach their own cluster, and no other."""
+    return {"SWOOSH_ENDPOINTS": " ".join(urls), "SWOOSH_CLUSTER_ID": cluster.cluster_id}
 
 
 def render_converted_disks(deployment: NewDeployment, parent: str) -> str:

@@ -78,6 +78,10 @@ node_ports: {quote_yaml(ports)}
         settings = read_settings(directory / self.settings_file, SwarmSettings)
         return settings.host, settings.port
 
+    def list_balancer_hosts(self, directory: Path, nodes: Sequence[NodeLocation]) -> Sequence[str]:
+        machines = read_settings(directory / self.settings_file, SwarmSettings).machines
+        return [machine for node in nodes if (machine := machines.get(node.name, node.machine))]
+
     def read_named_disks(self, directory: Path) -> Mapping[str, str]:
         return read_settings(directory / self.settings_file, SwarmSettings).disks
 

@@ -28,6 +28,7 @@ from cluster.directory.platforms.platform import (
     NodeDescription,
     NodeLocation,
     Platform,
+    build_client_variables,
     build_node_variables,
     find_deploy_path,
     read_deploy_folder,
@@ -137,6 +138,9 @@ all:
         settings = _read_inventory(directory)
         return settings.host, settings.port
 
+    def list_balancer_hosts(self, directory: Path, nodes: Sequence[NodeLocation]) -> Sequence[str]:
+        return _read_inventory(directory).balancers
+
     def read_named_disks(self, directory: Path) -> Mapping[str, str]:
         return _read_inventory(directory).disks
 
@@ -211,8 +215,9 @@ def _define_services(
     for machine in settings.balancers:
         yield _Service("swoosh-balancer", machine, [f"Environment=FILES={_locate(balancer)}"], {balancer: "haproxy"})
 
-    urls = " ".join(build_balancer_url(cluster, (machine, settings.port)) for machine in settings.balancers)
-    endpoints = ["EnvironmentFile=", f'Environment="SWOOSH_ENDPOINTS={urls}"']
+    urls = (build_balancer_url(cluster, (machine, settings.port)) for machine in settings.balancers)
+    variables = build_client_variables(cluster, *urls)
+    endpoints = ["EnvironmentFile=", *(f'Environment="{name}={value}"' for name, value in variables.items())]
     keys, options = bundle_file_set(cluster, cluster.helper), map(quote_yaml, settings.helper_options)
     lines = [*_render_start(" ".join([program, "helper --key %d/helper.pem", *options]), keys), *endpoints]
     for file in (file for file in keys.files if file.startswith(".")):  # these are in its home only while it runs

@@ -27,6 +27,7 @@ spec:
               args: [snapshot, save, /backups/{{ .Values.cluster.id }}/, --keep, {{ quote .Values.backup.keep }}, --key, /keys/backup.pem]
               env:
                 - {name: SWOOSH_ENDPOINTS, value: {{ quote .Values.cluster.serviceUrl }}}
+                - {name: SWOOSH_CLUSTER_ID, value: {{ quote .Values.cluster.id }}}
               volumeMounts:
                 - {name: backups, mountPath: /backups}
                 - {name: keys, mountPath: /keys, readOnly: true}

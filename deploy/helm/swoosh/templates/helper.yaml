@@ -33,6 +33,7 @@ spec:
           workingDir: /app/data
           env:
             - {name: SWOOSH_ENDPOINTS, value: {{ quote .Values.cluster.serviceUrl }}}
+            - {name: SWOOSH_CLUSTER_ID, value: {{ quote .Values.cluster.id }}}
             - {name: HOME, value: /app/data}
             {{- include "swoosh.items" .Values.helper.extraEnv | nindent 12 }}
           volumeMounts:
