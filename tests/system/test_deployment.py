@@ -1,6 +1,7 @@
 """An operator's tasks on servers, from one directory: the start, each kind of change, a restore, and a conversion."""
 
 import asyncio
+import gc
 import json
 import shutil
 from contextlib import closing
@@ -35,6 +36,7 @@ def platform(tmp_path, monkeypatch):
         platform.use_first_node_as_address()
         platform.apply()
         yield platform
+    gc.collect()
 
 
 def create_project(platform, name, *options):
@@ -64,6 +66,8 @@ def begin_growing(platform, *names):
     return change
 
 
+# A node that is not ready closes its connections, and a command may end before TLS has finished doing so.
+@pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")
 def test_the_six_tasks_and_their_bad_input(platform, tmp_path):
     path, helper, backup = (
         platform.path,
