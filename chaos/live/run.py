@@ -115,14 +115,20 @@ async def at_work(cluster: LiveCluster, history: Path, plan: Plan, seed: int = 0
 
 
 async def dumped(cluster: LiveCluster) -> dict[str, NodeDump]:
-    """Wait until the running nodes agree, and read what each of them holds.
+    """Wait until the running nodes agree, and read what each of them held at that log index.
+
+    The leader adds steps of its own even without callers, so a node that is read later may have more records by then.
 
     Raises:
         ExpectationFailed: they do not agree in time.
     """
     agreement = (await cluster.wait_for_equal_states(nodes=len(cluster.running))).find_largest_agreeing_group()
     assert agreement is not None
-    return {node: await fetch_node_records(cluster.nodes[node], agreement.at_index) for node in cluster.running}
+    index = agreement.at_index
+    return {
+        node: recording.drop_records_after(await fetch_node_records(cluster.nodes[node], index), index)
+        for node in cluster.running
+    }
 
 
 # --- the environment of a run -----------------------------------------------------------------------------------------

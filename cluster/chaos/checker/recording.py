@@ -79,6 +79,14 @@ def read_node_dumps(directory: Path) -> dict[str, NodeDump]:
     }
 
 
+def drop_records_after(dump: NodeDump, index: int) -> NodeDump:
+    """Return the records that the node had when it had applied the log entry ``index``."""
+    return {
+        project: b"".join(line for line in records.splitlines(keepends=True) if json.loads(line)["index"] <= index)
+        for project, records in dump.items()
+    }
+
+
 async def fetch_node_records(
     endpoint: str, index: int, only: Sequence[str] | None = None, token: ReadCredential = None
 ) -> dict[str, bytes]:
