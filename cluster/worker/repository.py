@@ -1,15 +1,16 @@
 """Reads git repositories: it resolves names to commits, and fetches the files of a commit.
 
-The ``git`` program does the work, without a shell. Nothing is checked out: files are read from the object database and
-stored by hash, so paths, links, hooks, filters and attributes of a repository have no effect. Repositories are not
-trusted: their bytes, entries and time are limited, git never asks for input, and submodules are not followed.
+The ``git`` program does the work, and no shell interprets its arguments. Nothing is checked out: files are read from
+the object database and stored by hash, so paths, links, hooks, filters and attributes of a repository have no effect.
+Repositories are not trusted: their bytes, entries and time are limited, git never asks for input, and submodules are
+not followed.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 import os
-import resource
 import signal
 import tempfile
 from collections.abc import Mapping
@@ -52,6 +53,8 @@ _GIT_CONFIG_OVERRIDES = (
 )
 KINDS_BY_GIT_MODE = {b"100644": FILE, b"100664": FILE, b"100755": EXECUTABLE, b"120000": SYMLINK, b"160000": SUBMODULE}
 _OBJECT_FORMATS_BY_LENGTH = {40: "sha1", 64: "sha256"}
+_ULIMIT_BLOCK_BYTES = 512
+_COMMAND_NOT_FOUND_EXIT_CODE = 127
 _MAX_AVERAGE_ENTRY_BYTES = 2_048
 """Limits the size of the output of ``git ls-tree``, as an average number of bytes for each allowed document."""
 
@@ -158,22 +161,19 @@ class GitRepositoryReader:
             if not await self._has_own_ssh_command(place):
                 options += ("-c", "core.sshCommand=ssh -oBatchMode=yes")
         variables = {**self._environment, "GIT_CEILING_DIRECTORIES": str(place.resolve().parent)}
-        limits = (most or self.bounds.total_bytes,) * 2
+        blocks = math.ceil((most or self.bounds.total_bytes) / _ULIMIT_BLOCK_BYTES)
         input_file, output_file, error_file = (place / f"{words[0]}.{stream}" for stream in ("in", "out", "err"))
         input_file.write_bytes(send)
         with input_file.open("rb") as stdin, output_file.open("wb") as stdout, error_file.open("wb") as stderr:
-            try:
-                process = await ChildProcess(
-                    ("git", *options, *words),
-                    folder=place,
-                    environment=variables,
-                    stdin=stdin,
-                    stdout=stdout,
-                    stderr=stderr,
-                    before_exec=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, limits),
-                ).start()
-            except FileNotFoundError:
-                raise RepositoryUnreachable("the program git is not installed") from None
+            # A shell sets the limit. To set it itself, Python would have to fork this whole process for each command.
+            process = await ChildProcess(
+                ("/bin/sh", "-c", f'ulimit -f {blocks} && exec git "$@"', "git", *options, *words),
+                folder=place,
+                environment=variables,
+                stdin=stdin,
+                stdout=stdout,
+                stderr=stderr,
+            ).start()
         ended = asyncio.ensure_future(process.wait())
         try:
             if not await wait_for_future_or_deadline(self._clock, self._clock.monotonic() + self.bounds.seconds, ended):
@@ -182,6 +182,8 @@ class GitRepositoryReader:
             with suppress(ProcessLookupError, PermissionError):
                 os.killpg(process.pid, signal.SIGKILL)
             await ended
+        if process.returncode == _COMMAND_NOT_FOUND_EXIT_CODE:
+            raise RepositoryUnreachable("the program git is not installed")
         if process.returncode not in (0, -signal.SIGXFSZ):
             raise RepositoryUnreachable(
                 f"git {words[0]}: {_read_last_git_errors(error_file) or f'ended with {process.returncode}'}"
