@@ -1,12 +1,14 @@
 """Everyday commands start quickly, because they load little. Shell completion is one of them."""
 
 import asyncio
+import os
 import socket
 import subprocess
 import sys
 
 import click
 import pytest
+import trustme
 
 from cluster.cli import main, output
 from tests.helpers.terminal import swoosh
@@ -26,7 +28,7 @@ main(prog_name="swoosh")
 
 def started(folder, *words, **variables):
     """What a new process prints, and the modules that it has loaded."""
-    environment = {"PATH": "/usr/bin:/bin", "HOME": str(folder), **variables}
+    environment = {"PATH": os.environ["PATH"], "HOME": str(folder), **variables}
     command = [sys.executable, "-c", LISTS_MODULES, *words]
     done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=True)
     return done.stdout + done.stderr, set((folder / "modules").read_text().split())
@@ -55,6 +57,17 @@ async def test_json_output_does_not_load_rich(url, tmp_path):
     printed, modules = await asyncio.to_thread(started, tmp_path, "projects", "--endpoint", url, "-o", "json")
     assert "default" in printed
     assert not modules & {*HEAVY, "rich"}
+
+
+def test_a_node_starts_without_rich_and_still_verifies_certificates(tmp_path):
+    trustme.CA().cert_pem.write_to_path(tmp_path / "ca.pem")
+    program = """if True:
+        import cluster.cli.serve, aiohttp.connector as it, sys
+        assert "rich" not in sys.modules
+        assert len(it._SSL_CONTEXT_VERIFIED.get_ca_certs()) == 1 and not it._SSL_CONTEXT_UNVERIFIED.get_ca_certs()
+        import rich
+    """
+    subprocess.run([sys.executable, "-c", program], env={"SSL_CERT_FILE": str(tmp_path / "ca.pem")}, check=True)
 
 
 def test_importing_swoosh_still_loads_its_modules_and_registers_the_guards():
