@@ -19,7 +19,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 # Each suite remembers its own failures, and FAILED=1 repeats only those.
 PYTEST = $(BIN)/python -m pytest --continue-on-collection-errors -o cache_dir=.pytest_cache/$@ \
-  $(if $(FAILED),--last-failed,--cache-clear)
+  $(if $(FAILED),--last-failed,--cache-clear) $(if $(FAIL_ON_SKIP),--fail-on-skip)
 # Slow tests often wait, so there are more workers than cores. The tests of a file share a worker, and so their nodes.
 USUAL_WORKERS = 3
 SLOW_TESTS = $(PYTEST) -n $(or $(WORKERS),$(USUAL_WORKERS)) --dist loadfile --ignore tests/real_agents
@@ -76,7 +76,7 @@ test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and
 test-all: $(STAMP) ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, WORKERS=, AGENTS=)
 	@$(BIN)/python .ci/steps.py $(if $(FAILED),--failed) \
 	  $(foreach target,test-tools check check-js test-system test-extended test-ecosystems test-agents acceptance sim,'make $(target)') \
-	  $(foreach version,3.11 3.12 3.13 3.14,'.ci/as-new-user $(version) test') \
+	  $(foreach version,3.11 3.12 3.13 3.14,'.ci/as-new-user $(version) test TESTS="-m \"slow or not system\""') \
 	  'make sim-mutants' 'make sim-bootstraps SEEDS=30' 'make compare-rules OPTIONS=--seeds=30' \
 	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants' \
 	  'make sim-operations SEEDS=30' 'make sim-operations-mutants' 'make sim-councils SEEDS=30' 'make sim-councils-mutants'

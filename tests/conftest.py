@@ -1,4 +1,4 @@
-"""Sorts the tests into suites. A plain `pytest` leaves out tests/system, and the marks `system` and `extended`.
+"""Sets up what all tests share. helpers/suites.py sorts them into suites.
 
 Fixtures for single packages belong next to the tests that use them, not here.
 """
@@ -7,13 +7,10 @@ import asyncio
 import errno
 import gc
 import logging
-import os
-import re
 import signal
 import socket
 import sys
 from collections.abc import Generator, Iterator
-from functools import cache
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -21,8 +18,7 @@ import pytest
 import structlog
 from hypothesis import given, settings, strategies
 
-from chaos.live.tools import lacks
-from chaos.scratch_user import TEST_TOOLS, become_scratch_user
+from chaos.scratch_user import become_scratch_user
 from cluster.agents.git.command import GitError
 from cluster.agents.git.version import require_supported_git
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT
@@ -41,18 +37,8 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 sys.dont_write_bytecode = False
 
 become_scratch_user()
-os.environ["PATH"] += os.pathsep + str(TEST_TOOLS / "go" / "bin")
 
-SYSTEM = Path(__file__).parent / "system"
-FAST, SLOW = "not system", "system and not extended"
-"""The values of `-m` with which `make test` and `make test-system` run."""
-EXTENDED_TIMEOUT_SECONDS = 600
-"""Some extended tests need over a minute of CPU time, and share the cores with others."""
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "extended: too expensive for CI; implies `system`; `make test-all` runs it")
-    config.addinivalue_line("markers", "needs(programs): starts these optional programs; implies `system`")
+pytest_plugins = ["tests.helpers.suites"]
 
 
 def pytest_sessionstart() -> None:
@@ -101,32 +87,3 @@ def pytest_collection() -> Generator[None, object, object]:
         gc.freeze()
         gc.set_threshold(50_000, 20, 50)  # as in a node
         gc.enable()
-
-
-@cache
-def may_have_slow_tests(file: Path) -> bool:
-    return SYSTEM in file.parents or bool(re.search(r"mark\.system|\bneeds[(_]", file.read_text(encoding="utf-8")))
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Each worker imports every file that it collects. So a suite leaves out the files that have no test for it."""
-    if config.option.markexpr == FAST and collection_path == SYSTEM:
-        return True
-    if config.option.markexpr == SLOW and collection_path.match("test_*.py"):
-        return None if may_have_slow_tests(collection_path) else True
-    return None
-
-
-@pytest.hookimpl(tryfirst=True)  # before pytest itself deselects by marker
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    for item in items:
-        for mark in item.iter_markers("needs"):
-            item.add_marker(pytest.mark.system)
-            if reasons := list(filter(None, map(lacks, mark.args))):
-                item.add_marker(pytest.mark.skip("; ".join(reasons)))
-        if item.get_closest_marker("extended") and not item.get_closest_marker("timeout"):
-            item.add_marker(pytest.mark.timeout(EXTENDED_TIMEOUT_SECONDS))
-        if SYSTEM in item.path.parents or item.get_closest_marker("extended"):
-            item.add_marker(pytest.mark.system)
-        elif item.get_closest_marker("system") and not may_have_slow_tests(item.path):
-            raise pytest.UsageError(f"no suite would run {item.nodeid}; write `pytest.mark.system` in its own file")

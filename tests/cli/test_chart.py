@@ -1,6 +1,5 @@
 """``swoosh chart``: the picture, its output file, and the errors."""
 
-import shutil
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -9,6 +8,7 @@ import pytest
 from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.config import packaged_chart
 from swoosh.drawing import build_diagram, render_dot, render_mermaid, render_svg
+from tests.helpers.needs import needs
 from tests.helpers.terminal import swoosh
 
 MACHINE = packaged_chart()
@@ -34,7 +34,7 @@ def test_the_plain_drawing_marks_the_present_phase() -> None:
     assert 'class="lit">▶ ELECT<' in render_svg(MACHINE, {"council": "ELECT"})
 
 
-@pytest.mark.skipif(shutil.which("dot") is None, reason="needs Graphviz")
+@needs("dot")
 def test_svg_is_written_to_a_file(tmp_path: Path) -> None:
     target = tmp_path / "machine.svg"
     done = swoosh("chart", "--out", target)

@@ -16,7 +16,7 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security.secret_files import SecretError, SecretFileDecryptor, generate_age_identity, read_recipients_file
 from tests.helpers.full_disk import sync_no_directories
-from tests.helpers.users import NOBODY, give_all, needs_root
+from tests.helpers.users import NOBODY, give_all
 
 
 @pytest.fixture
@@ -140,7 +140,7 @@ def test_a_node_with_a_copy_of_its_identity_must_be_restarted(home: Path, monkey
     assert "systemctl restart swoosh@node-1" in swoosh_keys("rotate", home).output
 
 
-@needs_root
+@pytest.mark.needs_root
 def test_root_leaves_a_node_the_files_that_it_replaces_and_adds(home: Path) -> None:
     give_all(home, NOBODY)
     os.chown(home / "age.key", 0, 0)

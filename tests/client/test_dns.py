@@ -135,6 +135,7 @@ async def test_errors_name_dns():
             await ask_as_sdk("http://slow.test", 0.5)
 
 
+@pytest.mark.system  # it needs a newer git than the README names
 async def test_git_gets_the_last_known_addresses(tmp_path, monkeypatch):
     monkeypatch.setenv("no_proxy", "*")
     git, commit, app = Git(tmp_path), "a" * 40, web.Application()

@@ -21,6 +21,7 @@ from click.testing import CliRunner
 from cluster import config
 from cluster.cli import main, serve
 from cluster.integrity import store_files
+from tests.helpers.needs import needs
 
 FILES = Path(__file__).resolve().parents[2] / "deploy" / "kubernetes"
 VERSIONS = ("1.29", kubernetes_validate.latest_version())
@@ -28,7 +29,7 @@ VERSIONS = ("1.29", kubernetes_validate.latest_version())
 
 PATCHES = ("new-disk.yaml", "restore.yaml")
 
-pytestmark = pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed")
+pytestmark = needs("kubectl")
 Objects = dict[tuple[str, str], dict[str, Any]]
 
 

@@ -3,19 +3,13 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-import pytest
-
 from cluster.config import select_environment_variables
 from cluster.runtime.clock import SystemClock
 from cluster.worker.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader, RepositoryLimits
-
-if shutil.which("git") is None:
-    pytest.skip("git is not installed", allow_module_level=True)
 
 PERSON = ("-c", "user.name=Ada", "-c", "user.email=ada@example.org", "-c", "commit.gpgsign=false")
 

@@ -58,6 +58,8 @@ async def test_a_malformed_question_is_refused_as_a_whole(
         assert status == 400 and msgspec.json.decode(reply)["code"] == "MALFORMED"
 
 
+@pytest.mark.system
+@pytest.mark.may_skip("the kernel may lack IPv6")
 @pytest.mark.skipif(not ADDRESSES.exists() or f"{1:032x}" not in ADDRESSES.read_text(), reason="needs IPv6")
 async def test_a_member_may_have_an_ipv6_address(desk: Desk, papers: Papers) -> None:
     async with reached(desk, papers, host="::1") as way:

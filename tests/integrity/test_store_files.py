@@ -27,7 +27,7 @@ from cluster.storage.snapshot_install import CURRENT_STORE_FILE_NAME, READY_MARK
 from cluster.storage.snapshots import DiskSnapshotStorage
 from cluster.storage.store import Store
 from cluster.storage.sync_marker import FileSyncMarker
-from tests.helpers.users import NOBODY, as_ordinary_user, closed_to_users, give_all, needs_root, public_directory
+from tests.helpers.users import NOBODY, as_ordinary_user, closed_to_users, give_all, public_directory
 
 REPOSITORY = Path(__file__).parents[2]
 
@@ -218,7 +218,7 @@ def test_a_store_that_is_closed_to_the_user_is_not_replaced(shared: Path, name: 
     assert sorted(shared.iterdir()) == before
 
 
-@needs_root
+@pytest.mark.needs_root
 def test_the_user_of_a_node_can_open_a_store_that_root_made_or_examined(shared: Path) -> None:
     found, umask = settings(shared), os.umask(0o077)
     try:

@@ -6,7 +6,7 @@ from contextlib import contextmanager, nullcontext
 import pytest
 
 from cluster.runtime import system
-from tests.helpers.users import as_ordinary_user, needs_root
+from tests.helpers.users import as_ordinary_user
 
 
 @contextmanager
@@ -31,7 +31,8 @@ def test_a_connection_is_ours_until_its_client_has_closed_it(on_macos, monkeypat
         assert system.is_connection_from_other_user(*ends)
 
 
-@needs_root
+@pytest.mark.needs_root
+@pytest.mark.may_skip("the kernel may lack IPv6")
 @pytest.mark.parametrize(("family", "host"), [(socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::ffff:127.0.0.1")])
 def test_another_user_is_noticed(family, host):
     try:

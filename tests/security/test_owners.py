@@ -11,7 +11,7 @@ import pytest
 from cluster.security import owners
 from cluster.security.secret_files import SecretError, SecretFileDecryptor
 from tests.helpers.terminal import swoosh
-from tests.helpers.users import NOBODY, as_ordinary_user, give_all, needs_root, public_directory
+from tests.helpers.users import NOBODY, as_ordinary_user, give_all, public_directory
 
 
 @pytest.fixture
@@ -22,7 +22,7 @@ def home() -> Iterator[Path]:
         yield directory / "node 1"
 
 
-@needs_root
+@pytest.mark.needs_root
 def test_root_gives_only_its_own_files_to_the_owner_of_a_directory(home: Path) -> None:
     os.chown(home, NOBODY, NOBODY)
     (home / "others").write_text("")
@@ -35,7 +35,7 @@ def test_root_gives_only_its_own_files_to_the_owner_of_a_directory(home: Path) -
     assert Path("/etc/hostname").stat().st_uid == 0
 
 
-@needs_root
+@pytest.mark.needs_root
 def test_root_leaves_nothing_of_its_own_in_a_store_that_it_verifies(home: Path) -> None:
     cluster = home / "c"
     assert swoosh("init", cluster, "--nodes", "1").exit_code == 0
@@ -45,7 +45,7 @@ def test_root_leaves_nothing_of_its_own_in_a_store_that_it_verifies(home: Path) 
     assert {path.stat().st_uid for path in cluster.rglob("*")} == {NOBODY}
 
 
-@needs_root
+@pytest.mark.needs_root
 def test_a_file_of_root_is_named_with_the_command_that_opens_it(home: Path) -> None:
     closed = home / "store/CURRENT"
     closed.chmod(0o600)
@@ -58,7 +58,7 @@ def test_a_file_of_root_is_named_with_the_command_that_opens_it(home: Path) -> N
         assert said == f"{closed} belongs to root, and nobody may not use it: {remedy}"
 
 
-@needs_root
+@pytest.mark.needs_root
 def test_a_command_by_the_wrong_user_is_sent_to_the_right_one(home: Path) -> None:
     give_all(home, 1)
     with as_ordinary_user():

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -14,9 +13,10 @@ from hypothesis import strategies as st
 from cluster.security import secret_files
 from cluster.security.secret_files import SecretError, SecretFileDecryptor, SecretString, write_private_file
 from tests.helpers.full_disk import full_disk
+from tests.helpers.needs import needs
 
 CANARY = b"canary-7f3a"
-needs_age = pytest.mark.skipif(shutil.which("age") is None, reason="needs Debian's age")
+needs_age = needs("age")
 
 
 class Home:

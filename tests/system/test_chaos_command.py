@@ -19,7 +19,7 @@ from cluster.chaos.leftovers import NodeShellCommand
 from cluster.chaos.nodes import ObservedCluster
 from tests.helpers.scripts import until
 
-pytestmark = pytest.mark.timeout(400)
+pytestmark = [pytest.mark.timeout(400), pytest.mark.fresh_processes]
 
 ROOT = Path(__file__).parents[2]
 LENIENT = "callers: 3\npause: 0.05\nrecovered_within: 60\nminimum: {acknowledged: 5, reads: 1, per_second: 0}\n"

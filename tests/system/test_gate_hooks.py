@@ -1,7 +1,5 @@
 """The submission gate runs the commit hooks in a workspace of its own, whatever the agent did about them."""
 
-import shutil
-
 import pytest
 
 from cluster.agents.interfaces import GateRefusal, SetupFailed, SetupFailureUnexplained, Submission
@@ -11,7 +9,7 @@ from cluster.agents.workspace import gate_hooks
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import TaskRules
 from tests.helpers.gating import ADA, NO_UNTIDY, Story
-from tests.helpers.needs import needs_linux
+from tests.helpers.needs import needs, needs_linux
 from tests.helpers.scripted_claude import script
 
 
@@ -136,7 +134,7 @@ async def test_a_hook_sees_resumed_work_and_what_it_refused_stays_out_of_the_his
     assert story.atlas.git("log", "--format=", "--name-only", f"main..{result.commit}").split() == ["one", "two"]
 
 
-@pytest.mark.skipif(not shutil.which("git-lfs"), reason="Git LFS is not installed")
+@needs("git-lfs")
 @needs_linux
 async def test_a_large_file_in_lfs_is_not_held(story):
     story.atlas.git("lfs", "install", "--local")

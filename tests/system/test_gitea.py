@@ -19,7 +19,7 @@ from tests.helpers.needs import needs, needs_linux
 from tests.helpers.scripted_claude import WORK, script
 
 __all__ = ["machine"]
-pytestmark = [needs_linux, needs_gitea, needs("make", "bwrap"), pytest.mark.timeout(600)]
+pytestmark = [needs_linux, needs_gitea, needs("make", "bwrap"), pytest.mark.timeout(600), pytest.mark.fresh_processes]
 
 MANUAL = (Path(__file__).parents[2] / "docs" / "forges.md").read_text()
 TEAM_WORK = """

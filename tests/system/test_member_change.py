@@ -18,6 +18,7 @@ from cluster.runtime.children import PACKAGE_ROOT
 from cluster.security import certificates, secret_files
 from cluster.security.tls import PeerName
 from tests.helpers.caller_tls import Authority
+from tests.helpers.needs import needs
 from tests.system.conftest import create
 
 RELEASE_0_7_0 = "7f8546bf"
@@ -53,7 +54,7 @@ async def test_a_new_node_takes_the_place_of_the_only_one(found):
 
 @pytest.mark.extended
 @pytest.mark.timeout(300)
-@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
+@needs("haproxy")
 async def test_nothing_is_lost_from_one_to_three_to_five_to_three_nodes(tmp_path):
     assert (await member_changes.conduct(tmp_path)).violations == ()
 

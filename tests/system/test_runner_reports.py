@@ -19,6 +19,7 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.gits import Repository
+from tests.helpers.needs import needs
 
 
 class Suite(NamedTuple):
@@ -161,7 +162,7 @@ async def test_a_test_that_fails_once_by_chance_blames_nobody(failing_run, kinds
     assert get_passing_test_counts(evidence.runs) == (1, 2)
 
 
-@pytest.mark.skipif(shutil.which("mocha") is None, reason="mocha is not installed")
+@needs("mocha")
 async def test_a_dry_run_of_mocha_switches_its_tests_off(tmp_path):
     atlas = Repository(tmp_path / "atlas")
     base, work = atlas.commit({"a.test.js": SCRIPT}), atlas.commit({".mocharc.json": '{"dry-run": true}'})

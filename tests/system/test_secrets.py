@@ -18,6 +18,8 @@ from tests.helpers.needs import needs_linux
 from tests.helpers.sealed import seal_for
 from tests.system.conftest import Found
 
+pytestmark = pytest.mark.fresh_processes
+
 NODE = "node-1"
 CANARY = "canary-3f9a77c1"
 

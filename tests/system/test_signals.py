@@ -19,6 +19,8 @@ import pytest
 from chaos.live import find_free_base_port
 from tests.helpers.signals import handles
 
+pytestmark = pytest.mark.fresh_processes
+
 BIN = Path(sys.executable).parent
 WITHIN_SECONDS = 60.0
 PROGRAMS: Mapping[str, str] = {

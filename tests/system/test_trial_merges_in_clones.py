@@ -1,11 +1,9 @@
 """Trial merges and checks work in unusual clones, with Git LFS, and with submodules."""
 
-import shutil
-
 import pytest
 
 from swoosh.state import TaskRules
-from tests.helpers.needs import needs_linux
+from tests.helpers.needs import needs, needs_linux
 from tests.helpers.trial_merges import merge, repository_of, sides
 from tests.helpers.workspaces import COMMIT, user
 
@@ -33,7 +31,7 @@ async def test_a_clone_that_lacks_files_merges_and_checks_all_of_them(user, clon
     await passes(user, merged.commit, "grep one lib/a; grep nine lib/a; test $(paste -sd, lib/NEWS) = Log,a,b")
 
 
-@pytest.mark.skipif(shutil.which("git-lfs") is None, reason="Git LFS is not installed")
+@needs("git-lfs")
 async def test_files_in_lfs_are_checked_with_their_content_and_never_merged_as_text(user):
     before = "git lfs install --local; git lfs track '*.bin' NEWS"
     merged = await merge(user, *sides(user, "echo 1 > a.bin", "echo 2 > b.bin", before))

@@ -1,7 +1,6 @@
 """Workspaces with the real tools that repositories use, with all kinds of clones, and for an ordinary user."""
 
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -10,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.interfaces import SandboxMode
-from tests.helpers.needs import needs_linux
+from tests.helpers.needs import needs, needs_linux
 from tests.helpers.workspaces import COMMIT, RULES, User, attempt_to, inside, user
 
 __all__ = ["user"]
@@ -18,11 +17,6 @@ ROOT = Path(__file__).parents[2]
 NOBODY = 65_534
 OFF, PROTECT, STRICT = SandboxMode
 each_mode = pytest.mark.parametrize("mode", SandboxMode)
-
-
-def needs(*programs):
-    missing = [each for each in programs if shutil.which(each) is None]
-    return pytest.mark.skipif(bool(missing), reason=f"not installed: {missing}")
 
 
 @pytest.mark.parametrize(
@@ -145,11 +139,12 @@ async def test_pre_commit_runs_its_hooks_and_can_be_installed_again(user):
 
 @pytest.mark.extended
 @needs("bwrap")
-@pytest.mark.skipif(os.geteuid() != 0, reason="the fast tests have run as an ordinary user")
+@pytest.mark.needs_root
 def test_the_sandbox_and_file_permissions_for_an_ordinary_user():
     tests = (
         "tests/agents/workspace/test_sandbox.py",
         "tests/agents/workspace/test_saving.py",
+        *("-m", "not extended"),
         "-k",
         "sandbox or everything or read_only",
     )

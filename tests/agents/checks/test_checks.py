@@ -1,7 +1,6 @@
 """Each check has a new, complete workspace, inherits only the named caches, and leaves its output."""
 
 import asyncio
-import shutil
 import venv
 
 import pytest
@@ -13,6 +12,7 @@ from cluster.agents.checks.running import run_check
 from cluster.agents.interfaces import SandboxMode
 from swoosh.hashing import compute_file_digest
 from swoosh.state import TaskRules
+from tests.helpers.needs import needs
 from tests.helpers.workspaces import COMMIT, user
 
 __all__ = ["user"]
@@ -91,7 +91,7 @@ async def test_many_passes_do_not_push_out_a_failure(user, monkeypatch):
     assert sum(each.exists() for each in outputs[1:]) == 2
 
 
-@pytest.mark.skipif(shutil.which("bwrap") is None, reason="bubblewrap is not installed")
+@needs("bwrap")
 async def test_a_sandboxed_check_reaches_neither_stored_caches_nor_outputs(user):
     rules = {"sandbox": SandboxMode.PROTECT, "caches": ("out",)}
     await passes(user, "mkdir out; touch out/kept", **rules)

@@ -1,7 +1,6 @@
 """Which remote, which token for which host, and that the token reaches git but no agent."""
 
 import os
-import shutil
 import subprocess
 
 import pytest
@@ -24,6 +23,7 @@ from cluster.worker.helper import ForgeAccess, Helper, HelperSettings, _SharedSt
 from swoosh.state import Delivery, ForgeKind
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
+from tests.helpers.needs import needs
 from tests.helpers.script import Script, client
 from tests.helpers.scripted_claude import script
 from tests.helpers.workspaces import attempt_to, inside, user
@@ -135,7 +135,7 @@ Host lab
 """
 
 
-@pytest.mark.skipif(shutil.which("ssh") is None, reason="ssh is not installed")
+@needs("ssh")
 @pytest.mark.parametrize(
     ("host", "answering", "site"),
     [
@@ -300,7 +300,7 @@ async def test_without_the_forge_option_a_command_keeps_its_environment(user, mo
     assert inside(await user.open(), "printenv GH_TOKEN") == TOKEN
 
 
-@pytest.mark.skipif(shutil.which("bwrap") is None, reason="bubblewrap is not installed")
+@needs("bwrap")
 @pytest.mark.parametrize("mode", SandboxMode)
 async def test_an_agent_that_looks_for_the_token_does_not_find_it(user, monkeypatch, mode):
     for name in ("GITEA_TOKEN", "MY_OWN_NAME"):

@@ -2,7 +2,6 @@
 
 import json
 import shlex
-import shutil
 
 import pytest
 
@@ -26,7 +25,6 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptRole, TaskRules
 from tests.helpers.merging import Story, sure
 
-needs_make = pytest.mark.skipif(not shutil.which("make"), reason="make is not installed")
 START = StartupDecision(ProjectRights.COLLEAGUE, StartupBoardOptions(), merges=True, tries_rules=True, finds_check=True)
 
 
@@ -44,7 +42,6 @@ async def begin(folder, test="test ! -e broken", *, is_helper=False, outside=Fal
     return story, Merger(story.board("pam"), repository, story.clock, story.say, check_finder=finder)
 
 
-@needs_make
 async def test_the_tests_of_one_task_guard_the_next_that_is_already_in_the_queue(tmp_path):
     story, merger = await begin(tmp_path)
     await story.work("trolley", {"broken": "yes"})
@@ -53,7 +50,6 @@ async def test_the_tests_of_one_task_guard_the_next_that_is_already_in_the_queue
     assert any("has adopted `make test`" in each for each in story.said)
 
 
-@needs_make
 async def test_failing_tests_are_adopted_after_the_merge_that_repairs_them(tmp_path):
     story, merger = await begin(tmp_path, "cat repaired")
     await merger.process_pending_work()
@@ -71,7 +67,6 @@ async def test_nothing_of_an_outsiders_work_is_run(tmp_path):
     assert "--check 'make test'" in warning.advice and not (tmp_path / "ran").exists()
 
 
-@needs_make
 @pytest.mark.parametrize(
     ("option", "was_turned_off", "outside", "check"),
     [(None, False, False, "make test"), ("", False, False, ""), (None, True, False, ""), (None, False, True, "")],

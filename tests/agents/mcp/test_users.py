@@ -1,16 +1,15 @@
 """`swoosh mcp --listen` serves only the user who started it, unless an option admits the others."""
 
 import asyncio
-import os
-import shutil
 import socket
 
 import pytest
 
 from cluster.agents.mcp.http import serve_over_http
 from cluster.runtime.clock import SystemClock
+from tests.helpers.needs import needs
 
-pytestmark = pytest.mark.skipif(os.geteuid() or not shutil.which("curl"), reason="needs curl, and root to be nobody")
+pytestmark = [needs("curl"), pytest.mark.needs_root]
 NOBODY = 65534
 
 

@@ -31,7 +31,7 @@ from swoosh.client.transport import ResponseLost
 from swoosh.state import Budget, Choice, ProposedTask
 from tests.helpers.secrets import A20
 from tests.helpers.transcripts import write
-from tests.helpers.users import as_ordinary_user, needs_root
+from tests.helpers.users import as_ordinary_user
 from tests.helpers.worker_world import PROJECT, World, sdk
 
 COMMIT, SECRET = "a" * 40, f"ghp_{A20}{A20[:16]}"
@@ -156,7 +156,7 @@ async def test_foreign_hosts_and_origins_are_refused_even_with_the_token(site, h
     assert (await site.http.get("/view/session", headers=headers)).status == status
 
 
-@needs_root
+@pytest.mark.needs_root
 async def test_another_user_is_refused_even_with_the_token(site):
     with as_ordinary_user():
         theirs = socket.socket()

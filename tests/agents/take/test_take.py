@@ -2,7 +2,6 @@
 
 import random
 import re
-import shutil
 import tempfile
 from dataclasses import replace as replace_fields
 
@@ -17,6 +16,7 @@ from cluster.agents.take.taker import TakeOptions
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import Finding, TaskRules
 from tests.helpers.audits import audited
+from tests.helpers.needs import needs
 from tests.helpers.workspaces import COMMIT, user
 
 pytestmark = pytest.mark.system
@@ -203,7 +203,7 @@ async def test_messages_are_those_that_the_hooks_accept(user, night):
 
 
 @pytest.mark.extended
-@pytest.mark.skipif(not shutil.which("gpg"), reason="gpg is not installed")
+@needs("gpg")
 async def test_every_commit_is_signed_with_gpg(user, night, monkeypatch):
     with tempfile.TemporaryDirectory() as keys:  # the path of the agent's socket must be short
         monkeypatch.setenv("GNUPGHOME", keys)

@@ -18,10 +18,11 @@ from cluster.agents.page.address import load_or_create_token
 from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.cli.local_cluster import LocalServer
 from swoosh.client import Key
+from tests.helpers.needs import needs
 from tests.helpers.workspaces import ADA, BOB, COMMIT, RULES, attempt_to, inside, user
 
 __all__ = ["user"]
-pytestmark = pytest.mark.skipif(shutil.which("bwrap") is None, reason="bubblewrap is not installed")
+pytestmark = needs("bwrap")
 OFF, PROTECT, STRICT = SandboxMode
 both = pytest.mark.parametrize("mode", [PROTECT, STRICT])
 
