@@ -22,7 +22,7 @@
 #   why      what it does, for the manual and `swoosh transitions`; not part of the statechart's hash
 
 machine: SWOOSH
-version: "9"
+version: "10"
 
 # How the statechart is drawn. A box with `region` contains that region's phases.
 tree:
@@ -47,6 +47,7 @@ tree:
   TERMINATED: {final: true}
 
 # Checked in this order, before phases and guards. A gate is closed while any listed region is in a listed phase.
+# The transitions in `except` pass it, and those in `except_if` if one of their conditions holds (swoosh/gate_conditions.py).
 gates:
   - name: terminated
     closed_while: {lifecycle: [TERMINATED]}
@@ -56,14 +57,33 @@ gates:
   - name: quarantined
     closed_while: {policy: [QUARANTINED]}
     blocks: [lifecycle, ingestion, council, environment, execution, tasks]
-    except: [POLICY_BLOCK_CONFIRMED, PROJECT_CLOSED, ENVIRONMENT_EFFECT_CONFIRMED, ENVIRONMENT_EFFECT_REVERT_REQUESTED,
-             ENVIRONMENT_EFFECT_REVERTED, TASKS_REMOVED]
+    except: &pass_a_hold
+      [POLICY_BLOCK_CONFIRMED, PROJECT_CLOSED, ENVIRONMENT_EFFECT_CONFIRMED, ENVIRONMENT_EFFECT_REVERT_REQUESTED,
+       ENVIRONMENT_EFFECT_REVERTED, TASKS_REMOVED, TASK_STOPPED, AGENTS_PAUSED, TASK_HELD, TASK_ATTEMPT_RECORDED,
+       BRIEF_CRITERION_UNMET, EXECUTION_PLAN_CHANGED]
+    except_if: &may_pass_a_hold
+      COUNCIL_ROLE_RELEASED: [operator_signs, agent_signs]
+      COUNCIL_MEMBER_EJECTED: [operator_signs]
+      ENVIRONMENT_DEGRADED: [operator_signs]
+      EXECUTION_TASK_RELEASED: [operator_signs, owner_signs]
+      EXECUTION_APPROVAL_RECORDED: [operator_rejects]
+      TASK_RETURNED: [operator_signs, owner_signs]
+      TASK_JUDGED: [operator_rejects]
+      TASK_REOPENED: [operator_takes_back, forge_reports]
+      TASK_DROPPED: [operator_signs, forge_reports]
+      TASKS_REVISED: [operator_drops]
+      TASKS_CONFIGURED: [review_tightens]
+      TASK_RULES_CHANGED: [protection_tightens]
+      BUDGETS_SET: [budgets_tighten]
+      TASKS_ADDED: [forge_reports]
+      TASK_EDITED: [forge_reports]
+      TASK_STEERED: [forge_reports]
     code: QUARANTINED
   - name: paused
     closed_while: {pause: [PAUSED], license: [EXPIRED]}
     blocks: [lifecycle, ingestion, council, environment, execution, tasks]
-    except: [POLICY_BLOCK_CONFIRMED, PROJECT_CLOSED, ENVIRONMENT_EFFECT_CONFIRMED, ENVIRONMENT_EFFECT_REVERT_REQUESTED,
-             ENVIRONMENT_EFFECT_REVERTED, TASKS_REMOVED]
+    except: *pass_a_hold
+    except_if: *may_pass_a_hold
     code: PAUSED
   - name: recovering
     closed_while: {recovery: [RECOVERY]}
@@ -207,7 +227,7 @@ project:
       by: [proposer:ingestion, operator]
       guards: [breach_grave]
       inputs: Breach
-      effect: quarantine
+      effect: quarantine_v2
       aliases: [POLICY_VIOLATION]
       why: Validation found something that the policy forbids. The project is quarantined, and ingestion keeps its phase.
     INGESTION_INDEXED:
@@ -346,7 +366,7 @@ project:
       inputs: Allocation
       effect: allocate
       aliases: [CAPACITY_OK]
-      why: Reserves the capacity that the project needs, if that much is free and within its quota.
+      why: Records the project's assets, if they fit its quota and the free capacity that was last reported. It reserves nothing.
     ENVIRONMENT_EFFECT_REQUESTED:
       region: environment
       from: [PROVISION]
@@ -395,7 +415,7 @@ project:
       to: HEALTHCHECK
       guards: [all_assets_present]
       inputs: EnvironmentBuilt
-      effect: record_environment
+      effect: record_environment_v2
       aliases: [INSTALLED]
       why: All allocated assets have been created. The health check comes next.
     ENVIRONMENT_HEALTHY:
@@ -433,7 +453,7 @@ project:
       from: [PROVISION, DEGRADED]
       to: ALLOCATE
       asks: {execution: [IDLE, PLAN]}
-      guards: [all_assets_reverted]
+      guards: [all_assets_reverted, withdrawal_respected]
       inputs: Reason
       effect: remove_environment
       aliases: [DEPROVISION]
@@ -678,7 +698,7 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, agent, operator]
-      guards: [tasks_fit_v2, follow_ups_allowed, acceptance_from_operator]
+      guards: [tasks_fit_v2, follow_ups_allowed, acceptance_from_operator, outside_plans_reviewed]
       inputs: TasksWithCommands
       unseen: true
       logged: [tasks.id]
@@ -694,7 +714,7 @@ project:
       entry: entries.task
       unseen: true
       logged: [task]
-      effect: edit_task_v2
+      effect: edit_task_v3
       why: Changes the description of a task that nobody is working on or has done.
     TASKS_REVISED:
       region: tasks
@@ -712,9 +732,9 @@ project:
       from: [OPEN]
       to: OPEN
       by: [operator]
-      inputs: BoardRules
+      inputs: BoardSettings
       unseen: true
-      effect: set_task_rules_v2
+      effect: set_task_rules_v3
       why: An operator sets the branch for accepted work, the check that it must pass, and the number of approvals that it needs.
     TASK_BRANCHES_SET:
       region: tasks
@@ -806,7 +826,7 @@ project:
       entry: entries.task
       unseen: true
       logged: [task, outcome, cause, failed]
-      effect: return_task_v3
+      effect: return_task_v4
       why: An attempt has ended without a submission, or its claim has expired. Only a failure counts toward the task's retry limit.
     TASK_ATTEMPT_RECORDED:
       region: tasks
@@ -844,6 +864,18 @@ project:
       logged: [task, verdict]
       effect: judge_task_v5
       why: A reviewer approves or rejects the submission. Except for operators, nobody may judge work that they wrote part of.
+    TASK_HELD:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, agent, registrar, operator]
+      guards: [hold_needed]
+      inputs: SubmissionHold
+      entry: entries.task
+      unseen: true
+      logged: [task, commit]
+      effect: hold_submission
+      why: The rules or an approver's key have changed since the submission, so it needs another approval. That is no failed attempt.
     TASK_PUSH_ALLOWED:
       region: tasks
       from: [OPEN]
@@ -854,7 +886,7 @@ project:
       entry: entries.task
       unseen: true
       logged: [task, commit]
-      effect: allow_push
+      effect: allow_push_v2
       why: An operator lets a withheld submission be pushed to the shared remote. That does not approve it.
     TASK_PUSHED:
       region: tasks
@@ -901,7 +933,7 @@ project:
       entry: entries.task
       unseen: true
       logged: [task, merged, check]
-      effect: record_merge_v2
+      effect: record_merge_v3
       why: The accepted commit has been merged into the target branch. It counts as checked if the step names a check that it passed.
     TASK_REOPENED:
       region: tasks
@@ -992,7 +1024,7 @@ project:
       inputs: PauseRequest
       unseen: true
       logged: [now]
-      effect: pause_agents
+      effect: pause_agents_v2
       why: No new attempt begins until the agents are resumed. Verdicts and merges continue.
     AGENTS_RESUMED:
       region: tasks
@@ -1175,7 +1207,7 @@ project:
       entry: entries.task
       unseen: true
       logged: [task, number, merged]
-      effect: record_forge_merge
+      effect: record_forge_merge_v2
       why: A person has merged the task's pull request, although the task had been opened again or dropped since.
     TASK_MERGE_MISSED:
       region: tasks
@@ -1222,7 +1254,7 @@ project:
       entry: entries.task
       unseen: true
       logged: [task]
-      effect: revise_brief
+      effect: revise_brief_v2
       why: The brief was edited. Its tasks that have not begun wait until a plan for the new revision is accepted.
     BRIEF_PLANNED:
       region: tasks
@@ -1311,13 +1343,13 @@ project:
 
     POLICY_BREACHED:
       region: policy
-      from: [CLEAR]
+      from: [CLEAR, QUARANTINED]
       to: QUARANTINED
       by: [node, provider:policy]
       guards: [breach_grave]
       inputs: Breach
-      effect: quarantine
-      why: A scan found something that the policy forbids, in a request or in content. The project is quarantined.
+      effect: quarantine_v2
+      why: A scan found something that the policy forbids, in a request or in content. It begins a quarantine, or adds to one.
     POLICY_FINDINGS_ADDED:
       region: policy
       from: [QUARANTINED]
@@ -1339,21 +1371,21 @@ project:
     POLICY_QUARANTINE_RELEASED:
       region: policy
       from: [QUARANTINED]
-      to: CLEAR
+      to: {choice: release_verdict, of: [CLEAR, QUARANTINED]}
       by: [policy]
       guards: [findings_named]
       inputs: QuarantineRelease
-      effect: release_findings_v2
+      effect: release_findings_v3
       aliases: [TRANSITION_QUARANTINE_RELEASE]
       why: A person with the role `policy` lifts the quarantine. They must list every finding, to show that they have seen them all.
     POLICY_UPDATED:
       region: policy
       from: [CLEAR, QUARANTINED]
-      to: {choice: policy_verdict, of: [CLEAR, QUARANTINED]}
+      to: {choice: policy_verdict_v2, of: [CLEAR, QUARANTINED]}
       by: [policy]
       inputs: PolicyUpdate
       unseen: true
-      effect: apply_policy_v2
+      effect: apply_policy_v3
       why: Judges the recorded findings again under a new policy. The quarantine ends if that policy allows them all.
     POLICY_BLOCK_CONFIRMED:
       region: lifecycle
@@ -1418,11 +1450,11 @@ cluster:
       from: [OPEN]
       to: OPEN
       by: [admin]
-      guards: [identity_sound_v2, admin_remains]
-      inputs: NewIdentity
+      guards: [identity_sound_v2, admin_remains, identity_changeable]
+      inputs: KeyWithRoles
       logged: [principal]
-      effect: add_identity
-      why: An admin registers a public key, with its name and roles.
+      effect: add_identity_v2
+      why: An admin registers a public key, with its name and roles, or changes those of a known key.
     IDENTITY_REVOKED:
       region: identities
       from: [OPEN]
@@ -1471,7 +1503,7 @@ cluster:
       to: OPEN
       by: [admin]
       guards: [only_agent_roles, key_new]
-      inputs: NewIdentity
+      inputs: KeyWithRoles
       unseen: true
       logged: [principal]
       effect: register_admin_agent
@@ -1533,6 +1565,15 @@ cluster:
       logged: [index]
       effect: record_backup
       why: Reports that a backup is stored and verified. The cluster's status and its alert count the backup's age from here.
+    BACKUP_FAILED:
+      region: settings
+      from: [OPEN]
+      to: OPEN
+      by: [admin, backup]
+      inputs: BackupFailure
+      unseen: true
+      effect: record_failed_backup
+      why: Reports why a backup has failed. The cluster's status shows that until the next one finishes.
     MEMBER_REJOINED:
       region: members
       from: [OPEN]

@@ -3670,7 +3670,7 @@ components:
       examples: [{"assets": [{"name": "vm-1", "kind": "vm", "units": 2}]}]
 
     EnvironmentCapacityAllocatedStep:
-      description: "Reserves the capacity that the project needs, if that much is free and within its quota. It is signed by the role proposer or operator."
+      description: "Records the project's assets, if they fit its quota and the free capacity that was last reported. It reserves nothing. It is signed by the role proposer or operator."
       type: "object"
       required: ["transition", "inputs"]
       properties:
@@ -4262,7 +4262,7 @@ components:
         "order": {"type": ["integer", "null"], "minimum": 1, "maximum": 9007199254740991, "description": "The position that you choose for the task in the start order, lowest first. Null means the task's `Number` times 1048576."}
         "origin": {"anyOf": [{"$ref": "#/components/schemas/PlanOriginInput"}, {"type": "null"}], "description": "The plan file that the task comes from, or null if there is none. An agent must leave it out."}
         "goal": {"type": "boolean", "description": "Whether the task asks an agent to propose a plan of further tasks. An agent cannot add a goal."}
-        "auto_accept": {"type": "boolean", "description": "Whether the goal's plan needs no approval. It may be true only together with `goal`."}
+        "auto_accept": {"type": "boolean", "description": "Whether the goal's plan needs no approval. It may be true only with `goal`, and without `outside`."}
         "issue": {"anyOf": [{"$ref": "#/components/schemas/IssueDetailsInput"}, {"type": "null"}], "description": "The labels and the priority of the task's issue at the forge, or null if it has no issue."}
         "acceptance": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "A shell command of your choice that must fail before the work and pass after it; missing means none. Only an operator may send it, and not for a goal."}
       additionalProperties: false
@@ -4292,7 +4292,7 @@ components:
         "task": {"type": "string", "description": "The id of an `OPEN` or `STUCK` task: a key of `Tasks.Entries`."}
         "title": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The new title, as free text."}
         "text": {"type": "string", "maxLength": 65536, "description": "The whole new instructions, as free text. An empty or missing value erases the current text."}
-        "outside": {"type": "boolean", "description": "Whether a stranger may have written the title or the text. It replaces the current value, even if left out."}
+        "outside": {"type": "boolean", "description": "Whether a stranger may have written the title or the text. Once true, it stays true."}
         "issue": {"anyOf": [{"$ref": "#/components/schemas/IssueDetailsInput"}, {"type": "null"}], "description": "The issue's current labels and priority at the forge; null keeps the recorded ones. It is ignored if the task has no `Issue`."}
       additionalProperties: false
       examples: [{"task": "parser", "title": "Write the GeoJSON parser", "text": "Read points, lines and polygons."}]
@@ -4342,14 +4342,14 @@ components:
         "inputs": {"$ref": "#/components/schemas/TasksRevisedInputs"}
 
     TasksConfiguredInputs:
-      description: "Sets the board's branches, its check, and how many approvals and tries a task has. A field that is left out is reset to its default. To keep a value, copy it from `Tasks.Rules`."
+      description: "Sets the board's branches, its check, and how many approvals and tries a task has. A field that is left out stays as it is."
       type: "object"
       properties:
         "base": {"type": "string", "maxLength": 200, "description": "The name of the branch on which you want agents to begin, such as `main`. Empty means not set."}
         "target": {"type": "string", "maxLength": 200, "description": "The name of the branch into which you want accepted work merged. Empty means `swoosh/merged`."}
         "check": {"type": "string", "maxLength": 4096, "description": "A shell command of your choice that must succeed before work is merged. Empty checks nothing."}
-        "approvals": {"type": "integer", "minimum": 0, "maximum": 64, "description": "How many approvals by agents you require for a submission; one by an operator is always enough. With 0, a board without a council accepts work at once, unless it has `holds`. The default is `1`."}
-        "tries": {"type": "integer", "minimum": 1, "maximum": 1000, "description": "The retry limit that you choose: after this many failed attempts, a task waits for a person. The default is `3`."}
+        "approvals": {"type": "integer", "minimum": 0, "maximum": 64, "description": "How many approvals by agents you require for a submission; one by an operator is always enough. With 0, a board without a council accepts work at once, unless it has `holds`."}
+        "tries": {"type": "integer", "minimum": 1, "maximum": 1000, "description": "The retry limit that you choose: after this many failed attempts, a task waits for a person."}
       additionalProperties: false
       examples: [{"base": "main", "target": "swoosh/merged", "check": "make test", "approvals": 1, "tries": 3}]
 
@@ -4694,6 +4694,26 @@ components:
         "transition": {"type": "string", "enum": ["TASK_JUDGED"]}
         "inputs": {"$ref": "#/components/schemas/TaskJudgedInputs"}
 
+    TaskHeldInputs:
+      description: "Names a submission that needs another approval, and says why."
+      type: "object"
+      required: ["task", "commit"]
+      properties:
+        "task": {"type": "string", "description": "The id of a `DONE` or `ACCEPTED` task: a key of `Tasks.Entries`."}
+        "commit": {"type": "string", "description": "The submitted commit. Copy it from `Tasks.Entries[task].Commit`."}
+        "holds": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 4096}, "maxItems": 16, "description": "Further reasons why only a person may approve the submission, as free text. A new one voids the approvals of operators, who have not seen it. Empty if the submission only lacks valid approvals."}
+        "withhold": {"type": "boolean", "description": "Whether an operator must also allow the push, if the submission is not pushed yet. True requires `holds`."}
+      additionalProperties: false
+      examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "holds": ["it changes protected paths: migrations/2.sql"]}]
+
+    TaskHeldStep:
+      description: "The rules or an approver's key have changed since the submission, so it needs another approval. That is no failed attempt. It is signed by the role proposer:execution or agent or registrar or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_HELD"]}
+        "inputs": {"$ref": "#/components/schemas/TaskHeldInputs"}
+
     TaskPushAllowedInputs:
       description: "Names a task's submitted commit that has not been pushed to the shared remote yet."
       type: "object"
@@ -4952,7 +4972,7 @@ components:
       description: "Asks for a pause of all agents."
       type: "object"
       properties:
-        "now": {"type": "boolean", "description": "Whether you want running attempts to stop too. Otherwise they are allowed to finish."}
+        "now": {"type": "boolean", "description": "Whether you want running attempts to stop too. Otherwise they may finish, unless an earlier pause stops them."}
       additionalProperties: false
       examples: [{"now": true}]
 
@@ -5632,7 +5652,7 @@ components:
       examples: [{"rationale": "A request contained a private key.", "findings": [{"rule": "private-key", "severity": "critical", "location": "inputs.note", "value_hash": "sha256-d7503be13f9a1c7e09d8b75ac63e902b71c5a9f3a41f2e6db2d04e865a47f1c9", "principal": "hmmm:pubkey:ed25519:ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf"}], "policy_version": "7"}]
 
     PolicyBreachedStep:
-      description: "A scan found something that the policy forbids, in a request or in content. The project is quarantined. It is signed by the role node or provider:policy."
+      description: "A scan found something that the policy forbids, in a request or in content. It begins a quarantine, or adds to one. It is signed by the role node or provider:policy."
       type: "object"
       required: ["transition", "inputs"]
       properties:
@@ -5690,7 +5710,7 @@ components:
       properties:
         "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the project may continue, as free text."}
         "findings": {"type": "array", "items": {"$ref": "#/components/schemas/ReviewedFindingState"}, "minItems": 1, "maxItems": 64, "description": "Exactly the findings in `Policy.Findings`, in any order."}
-        "further": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "How many of `Policy.FurtherFindings` you have reviewed too, counted from the first. The others are not released, and can cause another quarantine."}
+        "further": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "How many of `Policy.FurtherFindings` you have reviewed too, counted from the first. The others keep the project in quarantine, and become its findings."}
       additionalProperties: false
       examples: [{"reason": "Only the tests use this key.", "findings": [{"rule": "private-key", "location": "tests/server.pem"}]}]
 
@@ -5709,7 +5729,7 @@ components:
       properties:
         "policy_version": {"type": "string", "minLength": 1, "maxLength": 128, "description": "Your name for the new policy's version."}
         "policy": {"type": "string", "minLength": 1, "maxLength": 512, "description": "The address of the new policy, in a form of your choice. This transition does not fetch it."}
-        "quarantines": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The names of all rules whose findings the new policy quarantines, spelled like `Rule` in `Policy.Findings`. Recorded findings of other rules are allowed, so an empty list ends the quarantine."}
+        "quarantines": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The names of all rules whose findings the new policy quarantines, spelled like `Rule` in `Policy.Findings`. Recorded findings of other rules are allowed, also in `Policy.FurtherFindings`. So name other scanners' rules too; an empty list ends the quarantine."}
       additionalProperties: false
       examples: [{"policy_version": "8", "policy": "https://policy.example.com/versions/8", "quarantines": ["private-key"]}]
 
@@ -5802,15 +5822,15 @@ components:
       type: "object"
       required: ["principal", "name", "roles"]
       properties:
-        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of the key, from its owner: `hmmm:pubkey:ed25519:` and 64 hex digits. `IDENTITY_ADDED` replaces an existing identity unless it is revoked, and `ADMIN_AGENT_REGISTERED` needs a new key."}
+        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of the key, from its owner: `hmmm:pubkey:ed25519:` and 64 hex digits. `IDENTITY_ADDED` changes an existing identity unless it is revoked, and `ADMIN_AGENT_REGISTERED` needs a new key."}
         "name": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A name of your choice for the key's owner."}
         "roles": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 32, "description": "The distinct roles that you grant: `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `proposer:REGION` or `provider:KIND`, but not `policy` with `node` or a provider role. KIND is `*` or a kind of fact (docs/reference/facts.md), and REGION is `*` or a project's region in lower case, except `tasks`, `results` and `retention`. `reader` only reads, and `backup` only makes backups and takes no `projects`. `ADMIN_AGENT_REGISTERED` allows only `agent` and `provider:agent`."}
-        "projects": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The distinct ids of the projects in which you grant the roles, which may include `@cluster`. Empty means all projects."}
+        "projects": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The distinct ids of the projects in which you grant the roles, which may include `@cluster`. Empty means all projects. If it is left out, a known key keeps its projects, and a new key gets all."}
       additionalProperties: false
       examples: [{"principal": "hmmm:pubkey:ed25519:ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf", "name": "ada", "roles": ["agent"], "projects": ["atlas"]}]
 
     IdentityAddedStep:
-      description: "An admin registers a public key, with its name and roles. It is signed by the role admin. Its project is `@cluster`."
+      description: "An admin registers a public key, with its name and roles, or changes those of a known key. It is signed by the role admin. Its project is `@cluster`."
       type: "object"
       required: ["transition", "inputs"]
       properties:
@@ -5896,10 +5916,10 @@ components:
       type: "object"
       required: ["principal", "name", "roles"]
       properties:
-        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of the key, from its owner: `hmmm:pubkey:ed25519:` and 64 hex digits. `IDENTITY_ADDED` replaces an existing identity unless it is revoked, and `ADMIN_AGENT_REGISTERED` needs a new key."}
+        "principal": {"type": "string", "minLength": 1, "maxLength": 200, "description": "The principal of the key, from its owner: `hmmm:pubkey:ed25519:` and 64 hex digits. `IDENTITY_ADDED` changes an existing identity unless it is revoked, and `ADMIN_AGENT_REGISTERED` needs a new key."}
         "name": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A name of your choice for the key's owner."}
         "roles": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 32, "description": "The distinct roles that you grant: `admin`, `operator`, `policy`, `agent`, `elector`, `node`, `proposer:REGION` or `provider:KIND`, but not `policy` with `node` or a provider role. KIND is `*` or a kind of fact (docs/reference/facts.md), and REGION is `*` or a project's region in lower case, except `tasks`, `results` and `retention`. `reader` only reads, and `backup` only makes backups and takes no `projects`. `ADMIN_AGENT_REGISTERED` allows only `agent` and `provider:agent`."}
-        "projects": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The distinct ids of the projects in which you grant the roles, which may include `@cluster`. Empty means all projects."}
+        "projects": {"type": "array", "items": {"type": "string"}, "maxItems": 256, "description": "The distinct ids of the projects in which you grant the roles, which may include `@cluster`. Empty means all projects. If it is left out, a known key keeps its projects, and a new key gets all."}
       additionalProperties: false
       examples: [{"principal": "hmmm:pubkey:ed25519:ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf", "name": "ada", "roles": ["agent"], "projects": ["atlas"]}]
 
@@ -6025,6 +6045,23 @@ components:
       properties:
         "transition": {"type": "string", "enum": ["BACKUP_FINISHED"]}
         "inputs": {"$ref": "#/components/schemas/BackupFinishedInputs"}
+
+    BackupFailedInputs:
+      description: "Says why a backup has failed."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 500, "description": "The error, as free text."}
+      additionalProperties: false
+      examples: [{"reason": "The disk is full."}]
+
+    BackupFailedStep:
+      description: "Reports why a backup has failed. The cluster's status shows that until the next one finishes. It is signed by the role admin or backup. Its project is `@cluster`."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BACKUP_FAILED"]}
+        "inputs": {"$ref": "#/components/schemas/BackupFailedInputs"}
 
     MemberRejoinedInputs:
       description: "Names a node that has lost its store, and its new store."
@@ -6294,6 +6331,7 @@ components:
         - {"$ref": "#/components/schemas/TaskAttemptRecordedStep"}
         - {"$ref": "#/components/schemas/TaskAnsweredStep"}
         - {"$ref": "#/components/schemas/TaskJudgedStep"}
+        - {"$ref": "#/components/schemas/TaskHeldStep"}
         - {"$ref": "#/components/schemas/TaskPushAllowedStep"}
         - {"$ref": "#/components/schemas/TaskPushedStep"}
         - {"$ref": "#/components/schemas/TaskPushFailedStep"}
@@ -6357,6 +6395,7 @@ components:
         - {"$ref": "#/components/schemas/ClusterRetentionSetStep"}
         - {"$ref": "#/components/schemas/TimeGapsAcceptedStep"}
         - {"$ref": "#/components/schemas/BackupFinishedStep"}
+        - {"$ref": "#/components/schemas/BackupFailedStep"}
         - {"$ref": "#/components/schemas/MemberRejoinedStep"}
         - {"$ref": "#/components/schemas/MemberChangeBegunStep"}
         - {"$ref": "#/components/schemas/MemberChangeCancelledStep"}
@@ -6551,6 +6590,7 @@ components:
         "Allocation": {"type": "integer", "description": "How often ENVIRONMENT_CAPACITY_ALLOCATED was accepted. It is not an amount of capacity."}
         "WithdrawnBy": {"type": "string", "description": "The principal of the operator who took the environment out of service, if any. While it is present, only an operator may propose ENVIRONMENT_HEALTHY."}
         "Trial": {"$ref": "#/components/schemas/TrialState", "description": "The last trial run, from ENVIRONMENT_TRIAL_RECORDED, if any. CYCLE_PLAN_LOCKED needs one that has passed with the board's current setup command."}
+        "NeverHealthy": {"type": "boolean", "description": "True from ENVIRONMENT_PROVISIONED until the assets first go into service, since statechart 10. Otherwise missing."}
 
     DeliveredWorkState:
       description: "Describes the work of one task, as it was when its cycle submitted it."
@@ -6703,7 +6743,7 @@ components:
         "PolicyVersion": {"type": "string", "description": "The version of the policy that a quarantine or POLICY_UPDATED has named last, or empty."}
         "Released": {"type": "array", "items": {"$ref": "#/components/schemas/PolicyFindingState"}, "description": "The latest 8192 findings that a person has released or approved, newest last, or missing. They cause no new quarantine when a scan of the content finds them again."}
         "Allowed": {"type": "array", "items": {"$ref": "#/components/schemas/PolicyFindingState"}, "description": "The latest 256 findings that pass only because the policy of POLICY_UPDATED allows them, or missing."}
-        "FurtherFindings": {"type": "array", "items": {"$ref": "#/components/schemas/PolicyFindingState"}, "description": "The findings of the same scan for which `Findings` has no room, from POLICY_FINDINGS_ADDED, or missing. `further` in POLICY_QUARANTINE_RELEASED says how many of them are released, from the first."}
+        "FurtherFindings": {"type": "array", "items": {"$ref": "#/components/schemas/PolicyFindingState"}, "description": "The findings from POLICY_FINDINGS_ADDED, and others for which `Findings` has no room, or missing. `further` in POLICY_QUARANTINE_RELEASED says how many of them are released, from the first."}
 
     BudgetState:
       description: "Limits tokens and cost. The budget is spent when either limit is reached."
@@ -7075,6 +7115,7 @@ components:
         "Reason": {"type": "string", "description": "The scan's findings, or the remote's error message."}
         "SinceMs": {"type": "integer", "description": "When the wait began, in ms since 1970. It begins anew when the push is allowed, or the cause changes."}
         "Allowed": {"type": "boolean", "description": "True if an operator has allowed the push with TASK_PUSH_ALLOWED. That does not approve the work."}
+        "AllowedBy": {"type": "string", "description": "That operator's principal, since statechart 10. The permission counts only while they are an operator."}
 
     BoardTaskState:
       description: "Holds one task on the board of a project."
@@ -7097,7 +7138,7 @@ components:
         "Commit": {"type": "string", "description": "The full hash of the latest submitted commit, or empty. Send it as `commit` in TASK_JUDGED, TASK_MERGED and the other transitions about the submission."}
         "Evidence": {"type": "string", "description": "The address of a result outside the repository, a name for a plan such as `plan:1`, or empty. If `Commit` is empty, send this as `commit` in TASK_JUDGED and CYCLE_WORK_ACCEPTED."}
         "Verdicts": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/VerdictState"}, "description": "The verdicts of TASK_JUDGED on the latest submission, by the reviewer's principal."}
-        "Merged": {"type": "string", "description": "The full hash of the commit that has merged the work, or empty. After a rebuild it is the new merge. It may remain when the task is reopened, so check `State`."}
+        "Merged": {"type": "string", "description": "The full hash of the commit that has merged the work, or empty. After a rebuild it is the new merge. It remains when the task is reopened, unless the target branch has lost the work, so check `State`."}
         "Delay": {"type": "string", "description": "Why accepted work is not merged yet, from TASK_DELAYED. Empty if nothing delays it."}
         "Claims": {"type": "integer", "description": "How often the task was claimed, which is the number of its latest attempt. Send it as `attempt.number` in reports, and as `attempt` in TASK_REQUEST_ANSWERED."}
         "Failures": {"type": "integer", "description": "The failed attempts since a person last opened the task. At `Tasks.Rules.Tries`, it becomes STUCK."}
@@ -7145,6 +7186,8 @@ components:
         "Unpushed": {"$ref": "#/components/schemas/UnpushedState", "description": "Present if the submission has not reached the shared remote, until TASK_PUSHED. It matters only while the task is DONE or ACCEPTED."}
         "Removed": {"type": "boolean", "description": "True once TASKS_REMOVED has removed the task's texts after the retention period. It keeps its ids, outcome and commits, is finished, and cannot be reopened."}
         "SubmittedAs": {"type": "string", "description": "The role of the member who made the submission, in a council on the board."}
+        "AcceptedCommit": {"type": "string", "description": "The commit that was accepted until TASK_HELD. Git may have merged it already, so TASK_MERGED still takes it."}
+        "Unapproved": {"type": "array", "items": {"type": "string"}, "description": "Why the work in `Merged` still needed an approval when its merge was recorded. Missing if it needed none."}
 
     RunningCheckState:
       description: "Describes the check that a merger has started most recently. The record is removed when any check ends."
@@ -7375,6 +7418,15 @@ components:
         "Index": {"type": "integer", "description": "The log index of the backup's state."}
         "FinishedMs": {"type": "integer", "description": "When the backup was reported, in ms since 1970."}
 
+    FailedBackupState:
+      description: "Describes a backup that could not be stored or verified."
+      type: "object"
+      required: ["ClusterId", "Reason", "FailedMs"]
+      properties:
+        "ClusterId": {"type": "string", "description": "The id of the cluster whose backup has failed."}
+        "Reason": {"type": "string", "description": "The error, as text."}
+        "FailedMs": {"type": "integer", "description": "When the failure was reported, in ms since 1970."}
+
     SettingsState:
       description: "Holds the cluster's settings that differ from their defaults."
       type: "object"
@@ -7385,6 +7437,7 @@ components:
         "Retention": {"$ref": "#/components/schemas/RetentionPolicyState", "description": "The policy for projects that have none of their own, from CLUSTER_RETENTION_SET. Missing means forever."}
         "AcceptedGaps": {"type": "array", "items": {"type": "array", "items": {"type": "integer"}}, "description": "Recent spans of time that no leader has observed, each as `[start, end]` in ms since 1970, or missing. Admins have accepted them with TIME_GAPS_ACCEPTED, so they count toward the age of records."}
         "LastBackup": {"$ref": "#/components/schemas/FinishedBackupState", "description": "The backup of the latest BACKUP_FINISHED. Missing before the first."}
+        "FailedBackup": {"$ref": "#/components/schemas/FailedBackupState", "description": "The failure of the latest BACKUP_FAILED, which stays after later backups. Missing before the first."}
 
     ClusterMemberState:
       description: "Describes a voting node of the cluster."
@@ -7567,7 +7620,7 @@ components:
         "body": {"$ref": "#/components/schemas/PolicyFactBody"}
 
     FindingFactBody:
-      description: "Reports a scanner's finding in one version of a project's content. Its subject is the content hash, spelled exactly as in `Ingestion.Candidate`, so it applies to every project with that content. Only one finding is kept for each hash, so report the most severe. A node may report it, and so may a key with the role `provider:finding` or `provider:*` that is not limited to projects. Until `expires_at`, the guard `content_clear` refuses INGESTION_VALIDATED for that content if the severity blocks, unless the finding is in `Policy.Released` or `Policy.Allowed`. The fact does not quarantine a project, which takes INGESTION_REJECTED, and it does not affect content that is already validated."
+      description: "Reports a scanner's finding in one version of a project's content. Its subject is the content hash, spelled exactly as in `Ingestion.Candidate`, so it applies to every project with that content. A later report replaces a blocking finding only if it has the same provider, rule, location and value hash. A node may report it, and so may a key with the role `provider:finding` or `provider:*` that is not limited to projects. Until `expires_at`, the guard `content_clear` refuses INGESTION_VALIDATED for that content if the severity blocks, unless the finding is in `Policy.Released` or `Policy.Allowed`. The fact does not quarantine a project, which takes INGESTION_REJECTED, and it does not affect content that is already validated."
       type: "object"
       required: ["rule", "severity"]
       properties:
@@ -7671,7 +7724,7 @@ components:
         - {"$ref": "#/components/schemas/AgentFact"}
 
     Fact:
-      description: "Holds the JSON body of `POST /admin/facts`, which is a signed observation of the outside world. The cluster keeps only the newest fact for each kind and subject, whoever has reported it. A fact no longer counts once its provider's key is revoked, unless that happened because a node left the cluster."
+      description: "Holds the JSON body of `POST /admin/facts`, which is a signed observation of the outside world. The cluster keeps only the newest fact for each kind and subject, and the findings that still block. A fact no longer counts once its provider's key is revoked, unless that happened because a node left the cluster."
       type: "object"
       required: ["kind", "subject", "observed_at", "seq", "expires_at", "body", "provider"]
       properties:

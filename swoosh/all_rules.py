@@ -5,6 +5,7 @@ The package ``regions`` does not do that itself, because clients import single c
 
 # ruff: noqa: F401
 
+import swoosh.gate_conditions
 import swoosh.regions.backups
 import swoosh.regions.board.adding
 import swoosh.regions.board.attempts
@@ -15,6 +16,7 @@ import swoosh.regions.board.councils
 import swoosh.regions.board.editing
 import swoosh.regions.board.following
 import swoosh.regions.board.forge_events
+import swoosh.regions.board.holding
 import swoosh.regions.board.merge_warnings
 import swoosh.regions.board.merges
 import swoosh.regions.board.messages

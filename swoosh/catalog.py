@@ -64,10 +64,12 @@ class SharedRegistry(NamedTuple):
         A fact from a node that has left the cluster is still returned.
         """
         known = self.facts.get(kind, subject)
-        if known is None:
-            return None
-        held = self.cluster.identities.entries.get(known.provider)
-        return None if held is not None and held.revoked and not held.retired else known
+        return known if known is not None and self.is_provider_trusted(known) else None
+
+    def is_provider_trusted(self, fact: StoredFact) -> bool:
+        """Return whether the key of the fact's provider is not revoked, or only because its node has left."""
+        identity = self.cluster.identities.entries.get(fact.provider)
+        return identity is None or not identity.revoked or bool(identity.retired)
 
 
 class Context(NamedTuple, Generic[InputsT_co]):
@@ -152,14 +154,17 @@ def refused(*reasons: str, facts: tuple[str, ...] = ()) -> Verdict:
 Guard = Callable[[Context], Verdict]
 Effect = Callable[[Context], Mapping[str, Any]]
 Choice = Callable[[Context], str]
+Condition = Callable[[Context], bool]
 GuardT = TypeVar("GuardT", bound=Guard)
 EffectT = TypeVar("EffectT", bound=Effect)
 ChoiceT = TypeVar("ChoiceT", bound=Choice)
+ConditionT = TypeVar("ConditionT", bound=Condition)
 S = TypeVar("S", bound=msgspec.Struct)
 
 GUARDS: dict[str, Guard] = {}
 EFFECTS: dict[str, Effect] = {}
 CHOICES: dict[str, Choice] = {}
+CONDITIONS: dict[str, Condition] = {}
 INPUTS: dict[str, type[msgspec.Struct]] = {}
 
 
@@ -184,6 +189,12 @@ def choice(function: ChoiceT) -> ChoiceT:
     return function
 
 
+def condition(function: ConditionT) -> ConditionT:
+    """Register a pure function that says whether a proposal passes a closed gate, for the gate's ``except_if``."""
+    _register_by_name(CONDITIONS, function)
+    return function
+
+
 def inputs(kind: type[S]) -> type[S]:
     """Register the Struct of a transition's inputs under its class name."""
     _register_by_name(INPUTS, kind)
@@ -203,14 +214,20 @@ def run_guard(name: str, context: Context) -> GuardOutcome:
 
 
 def check_chart_names_registered(chart: Chart) -> None:
-    """Check that every guard, effect, choice and type of inputs that ``chart`` names is registered.
+    """Check that every rule and type of inputs that ``chart`` names is registered.
 
     Raises:
         ChartError: a name is not registered. The message lists all such names.
     """
     used = chart.collect_rule_names()
     problems: list[str] = []
-    for what, table in (("guard", GUARDS), ("effect", EFFECTS), ("choice", CHOICES), ("inputs", INPUTS)):
+    for what, table in (
+        ("guard", GUARDS),
+        ("effect", EFFECTS),
+        ("choice", CHOICES),
+        ("condition", CONDITIONS),
+        ("inputs", INPUTS),
+    ):
         problems += [
             f"the chart names {what} {name}, which no code defines" for name in sorted(used[what] - set(table))
         ]

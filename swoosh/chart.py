@@ -38,6 +38,7 @@ hash of the whole state (parts.py).
 """
 _WHOOSH_DETAILS_SINCE_VERSION = 6
 _OPERATOR_REVIEW_SINCE_VERSION = 7
+_FINDINGS_KEPT_SINCE_VERSION = 10
 _LICENSE_KEPT_SINCE_VERSION = 4
 """Gives the first statechart version in which a fact from the license authority is kept until a newer fact replaces
 it.
@@ -63,6 +64,7 @@ class TransitionGate(NamedTuple):
 
     ``closed_while`` maps regions to the phases that close the gate, and ``blocks`` names the regions whose transitions
     are then blocked. The reducer checks gates before it checks a transition's source phase and guards.
+    ``exempt_if`` maps transitions to conditions, any of which lets a proposal pass.
     """
 
     name: str
@@ -70,6 +72,7 @@ class TransitionGate(NamedTuple):
     blocks: frozenset[str]
     exempt: frozenset[str]
     code: Code
+    exempt_if: Mapping[str, tuple[str, ...]] = {}
 
 
 class Transition(NamedTuple):
@@ -170,6 +173,11 @@ class Chart(NamedTuple):
         return int(self.version) >= _LICENSE_KEPT_SINCE_VERSION
 
     @property
+    def keeps_all_findings(self) -> bool:
+        """Return whether a scanner's report adds to the earlier findings, both about content and in a quarantine."""
+        return int(self.version) >= _FINDINGS_KEPT_SINCE_VERSION
+
+    @property
     def keeps_whoosh_details(self) -> bool:
         """Return whether this statechart supports what callers of WHOOSH's API need from tasks.
 
@@ -204,12 +212,13 @@ class Chart(NamedTuple):
         yield from self.cluster.transitions.values()
 
     def collect_rule_names(self) -> dict[str, set[str]]:
-        """Collect the names of the guards, effects, choices and input types that the chart uses, grouped by kind."""
+        """Collect the names of the rules and input types that the chart uses, grouped by kind."""
         every = list(self.iter_transitions())
         return {
             "guard": {"authorised", "window_open"} | {name for t in every for name in t.guards},
             "effect": {t.effect for t in every if t.effect},
             "choice": {t.choice.name for t in every if t.choice},
+            "condition": {name for gate in self.gates for names in gate.exempt_if.values() for name in names},
             "inputs": {t.inputs for t in every},
         }
 
@@ -398,6 +407,7 @@ def _parse_gate(body: Mapping[str, Any]) -> TransitionGate:
         blocks=frozenset(body["blocks"]),
         exempt=frozenset(body.get("except", ())),
         code=Code(body["code"]),
+        exempt_if={name: tuple(conditions) for name, conditions in body.get("except_if", {}).items()},
     )
 
 
@@ -462,8 +472,8 @@ def _find_gate_errors(chart: Chart) -> Iterator[str]:
                 yield f"gate {gate.name}: unknown phase in {region}: {phases}"
         if gate.blocks - set(regions):
             yield f"gate {gate.name}: unknown regions {sorted(gate.blocks - set(regions))}"
-        if gate.exempt - set(transitions):
-            yield f"gate {gate.name}: unknown transitions {sorted(gate.exempt - set(transitions))}"
+        if unknown := {*gate.exempt, *gate.exempt_if} - set(transitions):
+            yield f"gate {gate.name}: unknown transitions {sorted(unknown)}"
 
 
 def _find_diagram_tree_errors(chart: Chart) -> Iterator[str]:

@@ -146,8 +146,9 @@ class Finding(Body, frozen=True):
     """Reports a scanner's finding in one version of a project's content.
 
     Its subject is the content hash, spelled exactly as in ``Ingestion.Candidate``, so it applies to every project
-    with that content. Only one finding is kept for each hash, so report the most severe. A node may report it, and
-    so may a key with the role ``provider:finding`` or ``provider:*`` that is not limited to projects.
+    with that content. A later report replaces a blocking finding only if it has the same provider, rule, location and
+    value hash. A node may report it, and so may
+    a key with the role ``provider:finding`` or ``provider:*`` that is not limited to projects.
 
     Until ``expires_at``, the guard ``content_clear`` refuses INGESTION_VALIDATED for that content if the severity
     blocks, unless the finding is in ``Policy.Released`` or ``Policy.Allowed``. The fact does not quarantine a
@@ -287,8 +288,8 @@ KINDS: dict[str, type[Body]] = {
 class SubmittedFact(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """Holds the JSON body of ``POST /admin/facts``, which is a signed observation of the outside world.
 
-    The cluster keeps only the newest fact for each kind and subject, whoever has reported it. A fact no longer
-    counts once its provider's key is revoked, unless that happened because a node left the cluster.
+    The cluster keeps only the newest fact for each kind and subject, and the findings that still block. A fact no
+    longer counts once its provider's key is revoked, unless that happened because a node left the cluster.
     """
 
     kind: str
@@ -326,6 +327,12 @@ class StoredFact(msgspec.Struct, frozen=True):
     body: dict[str, Any]
     provider: str
     digest: str
+    earlier: tuple[StoredFact, ...] | msgspec.UnsetType = msgspec.UNSET
+    """For a finding, the earlier ones about the same content that still blocked it. Since statechart 10."""
+
+    def list_with_earlier(self) -> tuple[StoredFact, ...]:
+        """List the earlier facts that are kept with this one, and then this one alone."""
+        return (*self.earlier, msgspec.structs.replace(self, earlier=msgspec.UNSET)) if self.earlier else (self,)
 
 
 _decoder = msgspec.json.Decoder(SubmittedFact)

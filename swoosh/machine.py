@@ -49,6 +49,7 @@ from swoosh.principal import normalise
 from swoosh.project_cache import UNLIMITED_BYTES, ProjectCache
 from swoosh.proposal import CLUSTER, PREVIOUS_STATE_REF, NormalizedProposal
 from swoosh.reducer import AppliedTransition, Place, reduce
+from swoosh.regions.ingestion import list_findings_to_keep
 from swoosh.retention import RecordRemoval
 from swoosh.state import Project, Row, RowSource
 from swoosh.submission import SlurpSubmissionRecord
@@ -309,6 +310,12 @@ class StateOverlay:
         if refusal is not None:
             return Refused(Code.FACT_REFUSED, (refusal,))
         known, outdated = facts.build_stored_fact(fact, provider), self._find_outdated_facts(place, fact)
+        if fact.kind == "finding" and self.chart.keeps_all_findings:
+            earlier = list_findings_to_keep(self._registry, known, place.stamp_us // 1000)
+            if len(earlier) >= limits.FINDINGS_MAX:
+                reason = f"{len(earlier)} findings block this content, which is the limit; propose POLICY_BREACHED"
+                return Refused(Code.FACT_REFUSED, (reason,))
+            known = msgspec.structs.replace(known, earlier=earlier or msgspec.UNSET)
         self.known.append(known)
         self.forgotten += outdated
         self._registry = self._registry._replace(facts=self._registry.facts.without_facts(outdated).set(known))
@@ -331,6 +338,7 @@ class StateOverlay:
             if known.kind != kept
             and max(known.expires_at, known.observed_at + registry.setting(f"{known.kind}_age_ms")) + facts.KEPT_MS
             < now_ms
+            and all(each.expires_at < now_ms for each in known.earlier or ())
         ]
 
     def _explain_fact_refusal(self, place: Place, fact: facts.SubmittedFact, provider: str) -> str | None:

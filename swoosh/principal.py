@@ -18,7 +18,7 @@ CANONICAL_PREFIX = "hmmm:pubkey:ed25519:"
 NODE_ROLES = ("node", "provider:*", "elector")
 """Lists the roles that a node's key needs."""
 READER_ROLE, BACKUP_ROLE = "reader", "backup"
-"""The roles that may only read, and only make backups. The only transition of either is BACKUP_FINISHED."""
+"""The roles that may only read, and only make backups. Their only transitions report how a backup has ended."""
 WHOOSH_CALLER_PREFIX = "whoosh:"
 """Holds the prefix of the principals of callers that use WHOOSH's routes.
 

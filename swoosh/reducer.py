@@ -14,7 +14,7 @@ import msgspec
 
 import swoosh.all_rules  # noqa: F401  (registers every guard, effect and input the chart names)
 from swoosh import decision, idempotency, invariants, limits, parts, retention, state, wal
-from swoosh.catalog import CHOICES, EFFECTS, INPUTS, Context, SharedRegistry, run_guard
+from swoosh.catalog import CHOICES, CONDITIONS, EFFECTS, INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart, Transition
 from swoosh.decision import DecisionRecord
 from swoosh.hashing import GENESIS_STATE_HASH
@@ -120,18 +120,6 @@ def reduce(
         return refuse(*late)
     proposal = _advance_hlc_if_needed(proposal, project, part)
 
-    # 5. Check the holds on the region.
-    for gate in transition.gates:
-        closing = explain_closed_gate(gate.closed_while, project)
-        if closing:
-            return refuse(gate.code, closing)
-
-    # 6. Check the phase of the region, and of other regions that the transition depends on.
-    misplaced = explain_wrong_phase(transition, project)
-    if misplaced:
-        return refuse(Code.WRONG_PHASE, misplaced)
-
-    # 7. Check the authorisation and every guard.
     context = Context(
         project=proposal.project,
         regions=state.as_project(project.regions),
@@ -151,6 +139,19 @@ def reduce(
         trusting=trusting,
         before=project,
     )
+
+    # 5. Check the holds on the region.
+    for gate in transition.gates:
+        closing = explain_closed_gate(gate.closed_while, project)
+        if closing and not any(CONDITIONS[name](context) for name in gate.exempt_if.get(transition.name, ())):
+            return refuse(gate.code, closing)
+
+    # 6. Check the phase of the region, and of other regions that the transition depends on.
+    misplaced = explain_wrong_phase(transition, project)
+    if misplaced:
+        return refuse(Code.WRONG_PHASE, misplaced)
+
+    # 7. Check the authorisation and every guard.
     outcomes = tuple(run_guard(name, context) for name in transition.judged_by)
     failing = next((outcome for outcome in outcomes if not outcome.ok), None)
     if failing:

@@ -18,7 +18,7 @@ SOURCES = {
 }
 """Where a program comes from, if not from the Debian package of its name."""
 
-LAST_RELEASE = "bd511b5f"
+LAST_RELEASE = "75e284b5"
 """The commit with which the benchmarks and `make compare-rules` compare the working tree."""
 
 

@@ -26,7 +26,7 @@ def find_uncertified_keys(connection: CommandConnection, admin: Key) -> tuple[di
         for principal, each in sorted(registry.identities.items(), key=lambda entry: entry[1].name)
         if not each.revoked
         and "node" not in each.roles
-        and not each.registered_by  # registered again, it would outlive the key that it belongs to
+        and not each.registered_by  # the key that it belongs to has certified it
         and not {*each.roles}.isdisjoint(RECEIPT_ROLES)
         and admin.principal not in (principal, *registry.get_valid_certificates(principal))
     }

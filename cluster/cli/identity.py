@@ -12,7 +12,7 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.agents.receipts.registry import read_identities, register_identity
+from cluster.agents.receipts.registry import propose_with_certificate, read_identities
 from cluster.cli.certifying import certify_key, find_uncertified_keys
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.formatting import shorten_principal
@@ -55,8 +55,10 @@ def identity() -> None:
     "--project",
     "projects",
     multiple=True,
-    help="Let the key read and sign only in this project; repeatable. Default: in all projects.",
+    help="Let the key read and sign only in this project; repeatable. Default: those of a known key, and all "
+    "for a new one.",
 )
+@click.option("--all-projects", is_flag=True, help="Let a key that was limited read and sign in all projects.")
 @create_key_option("An admin's key")
 @add_connection_options
 def add(
@@ -65,18 +67,41 @@ def add(
     principal: str,
     roles: tuple[str, ...],
     projects: tuple[str, ...],
+    all_projects: bool,
     key: Key,
 ) -> None:
     """Register a public key, so that it may sign.
 
-    NAME is what the key is called in the log. PRINCIPAL is the public key, as `swoosh keys new` prints it.
+    NAME is what the key is called in the log. PRINCIPAL is the public key, as `swoosh keys new` prints it. For a known
+    key, the name and the roles replace the earlier ones. An agent is still revoked together with its owner.
     """
+    named = _split_comma_lists(projects)
+    if named and all_projects:
+        raise click.UsageError("give either --project or --all-projects")
 
     async def send(client: Client) -> Outcome:
-        new = Identity(name, _split_comma_lists(roles), _split_comma_lists(projects))
-        return await register_identity(client, principal, new, partial(submit_proposal, client, on_stale="resubmit"))
+        scope = named if named or all_projects else await _fetch_key_projects(client, principal)
+        new = Identity(name, _split_comma_lists(roles), scope)
+        inputs = {"principal": principal, "name": name, "roles": new.roles}
+        if scope or all_projects:
+            inputs["projects"] = scope
+        step = partial(submit_proposal, client, "IDENTITY_ADDED", inputs=inputs, on_stale="resubmit")
+        return await propose_with_certificate(client, principal, new, step)
 
     print_outcome_and_exit_on_failure(connection, connection.run_with_client(send, key))
+
+
+async def _fetch_key_projects(client: Client, principal: str) -> tuple[str, ...]:
+    """Fetch the projects to which a key is limited, since its new certificate must name them."""
+    try:
+        known = (await read_identities(client)).get(normalise(principal))
+    except Rejected as error:
+        print_message(f"The registered keys cannot be read ({error}). Check this one with `swoosh identity list`.")
+        return ()
+    if known is None or not known.projects:
+        return ()
+    print_message(f"The key stays limited to {_format_projects(known)}. --project or --all-projects changes that.")
+    return known.projects
 
 
 @identity.command(epilog="Example: swoosh identity certify --key admin.pem")

@@ -21,6 +21,7 @@ from cluster.cli.project_options import project_option
 from cluster.cli.propose import ProposalToSign, register_proposal_command
 from cluster.cli.queries import fetch_state_or_exit, iter_project_rows
 from swoosh.client import Client
+from swoosh.guards import is_blocking_severity
 
 FINDING_COLUMNS = ("RULE", "LOCATION", "VALUE-HASH", "SENT-BY")
 
@@ -98,24 +99,33 @@ def release(connection: CommandConnection, project: str, reason: str, yes: bool)
 def reassess(connection: CommandConnection, project: str, path: Path, address: str | None) -> ProposalToSign:
     """Judge the recorded findings by another policy.
 
-    Findings that the new policy permits no longer keep the project in quarantine.
+    Findings that the new policy permits no longer keep the project in quarantine. Those of a rule that it does not
+    have, such as another scanner's, stay until you release them.
     """
     from cluster.cli.policy import load_policy_or_exit
 
     policy = load_policy_or_exit(path)
-    inputs = {
-        "policy_version": policy.version,
-        "policy": address or policy.hash,
-        "quarantines": list(policy.quarantining_rules),
-    }
     held = connection.run_with_client(lambda client: fetch_state_or_exit(client, project, "Policy"))
+    recorded = _list_findings(held.projection["Policy"])
+    unknown = {each["Rule"] for each in recorded if is_blocking_severity(each["Severity"])} - policy.verdicts.keys()
+    forbidden = [*policy.quarantining_rules, *sorted(unknown)]
+    if remaining := sorted({each["Rule"] for each in recorded}.intersection(forbidden)):
+        print_message(
+            f"{project} stays quarantined: this policy does not permit {', '.join(remaining)}. "
+            "Check those findings, and then run `swoosh quarantine release`."
+        )
+    inputs = {"policy_version": policy.version, "policy": address or policy.hash, "quarantines": forbidden}
     return ProposalToSign("POLICY_UPDATED", inputs, project, held.state_hash)
+
+
+def _list_findings(region: dict[str, Any]) -> list[dict[str, str]]:
+    return [*region["Findings"], *region.get("FurtherFindings", ())]
 
 
 def _print_findings(project: str, region: dict[str, Any]) -> None:
     rows = [
         (each["Rule"], each["Location"], shorten_hash(each["ValueHash"]), each["Principal"])
-        for each in (*region["Findings"], *region.get("FurtherFindings", ()))
+        for each in _list_findings(region)
     ]
     title = f"{project} {region['Phase']}: {region['Rationale'] or '-'} (policy {region['PolicyVersion'] or '-'})"
     print_table(FINDING_COLUMNS, rows, title=title)

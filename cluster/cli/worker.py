@@ -50,7 +50,7 @@ def worker() -> None:
     type=click.FloatRange(min=0.1),
     default=300.0,
     show_default=True,
-    help="Seconds to wait for one step before everything is reverted.",
+    help="Seconds to wait for one step. It then gives up, and reverts the assets unless they have been in service.",
 )
 @create_key_option("A key with the role proposer:environment; to tear down what is healthy, an operator's")
 @add_connection_options

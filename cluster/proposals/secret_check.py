@@ -152,14 +152,16 @@ class RequestSecretChecker:
     async def _quarantine_project(
         self, project_id: str, inputs: dict[str, Any], key: str, deadline: float
     ) -> Unavailable | None:
-        """Quarantine a project, if it exists and is not quarantined yet. Return why that failed, or None."""
+        """Quarantine a project, if it exists, or add to its quarantine. Return why that failed, or None."""
         clock = self._signer.clock
         retry = ProposalRetryPolicy()
         while True:
             unavailable = await self._read("linearizable", deadline)
             project = await self._signer.projects.load(project_id)
-            if unavailable is not None or project is None or project.quarantined:
+            if unavailable is not None or project is None:
                 return unavailable
+            if project.quarantined and not self._signer.machine.chart.keeps_all_findings:
+                return None
             item = self._signer.sign_proposal(
                 project, "POLICY_BREACHED", inputs, key=key, in_log_time=retry.in_log_time
             )

@@ -3,7 +3,7 @@
 To create it, the worker allocates the assets, requests each effect and waits for its receipt, commits the hash of the
 result, and waits until it is healthy. To remove it, the worker reverts one asset after the other until none is left.
 Once one asset has been reverted, all are. If a receipt does not come within `patience` seconds, everything is reverted
-as well, because a silent receiver has not refused.
+as well, because a silent receiver has not refused. But only the teardown worker removes what has been in service.
 
 A project that needs no assets has nothing to create, but somebody must say so for each version of its content.
 
@@ -36,6 +36,12 @@ class CommittedEnvironment(msgspec.Struct, frozen=True, rename="pascal"):
     assets: dict[str, Asset]
     allocation: int
     withdrawn_by: str = ""
+    never_healthy: bool = False
+
+    @property
+    def may_have_served(self) -> bool:
+        """Return whether the assets may have been in service. Before statechart 10, any degraded ones may have."""
+        return self.phase in ("READY", "DEGRADED") and not self.never_healthy
 
     def find_first_asset_in_states(self, *states: str) -> str | None:
         """Return the name of the first asset in one of these states, or None."""
@@ -65,7 +71,7 @@ class TeardownWorker:
 
 
 class ProvisioningWorker:
-    """Provisions a project's environment, and reverts all assets if one step takes longer than ``patience`` seconds.
+    """Provisions a project's environment, and reverts new assets if one step takes longer than ``patience`` seconds.
 
     The worker remembers only how long it has waited, and which allocation it is provisioning.
     """
@@ -82,12 +88,17 @@ class ProvisioningWorker:
         if state is None:
             return WorkerWait("the project to be created")
         seen, execution = parse_environment_and_execution_phase(state)
-        if self._failure is None:
+        if self._failure is None or seen.may_have_served:
             self._give_up_if_assets_reverted(seen)
             due = decide_provisioning_step(seen, execution, self._wanted)
             if not isinstance(due, WorkerWait) or seen.withdrawn_by or self._is_within_timeout(due.what):
                 return due
             self._failure = f"waited {self._patience:g} s for {due.what}"
+            if seen.may_have_served:
+                raise WorkerGaveUp(
+                    f"{self._failure}; they may hold data, so nothing was removed. `swoosh explain` shows their "
+                    "health: repair them, or remove them with --teardown"
+                )
             self._say(f"{self._failure}; everything will be reverted")
         due = decide_teardown_step(seen, execution, self._failure)
         if isinstance(due, WorkerDone):
@@ -160,6 +171,8 @@ def decide_provisioning_step(
     if seen.phase == "ALLOCATE":
         return WorkerStep("ENVIRONMENT_CAPACITY_ALLOCATED", msgspec.to_builtins(wanted))
     if seen.find_first_asset_in_states("REVERTING", "REVERTED") is not None:
+        if seen.may_have_served:
+            return WorkerWait("a run with --teardown to remove the remaining assets")
         return decide_teardown_step(seen, execution, "it begins again")
     if not seen.assets:
         raise WorkerGaveUp(

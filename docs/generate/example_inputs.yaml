@@ -106,6 +106,7 @@ TASK_RETURNED: {task: parser, outcome: question, reason: "Should the parser acce
 TASK_ATTEMPT_RECORDED: {task: parser, role: review, agent: bo, outcome: submitted, started_ms: 1767614400000, attempt: {number: 1, wrote: false, usage: {input_tokens: 9000, output_tokens: 300}}}
 TASK_ANSWERED: {task: parser, answer: "Yes, but ignore the altitude."}
 TASK_JUDGED: {task: parser, commit: *commit, verdict: approve, reason: "The tests cover both shapes."}
+TASK_HELD: {task: parser, commit: *commit, holds: ["it changes protected paths: migrations/2.sql"]}
 TASK_PUSH_ALLOWED: {task: parser, commit: *commit}
 TASK_PUSHED: {task: parser, commit: *commit, branch: parser}
 TASK_PUSH_FAILED: {task: parser, commit: *commit, reason: "data/world.json exceeds the remote's size limit.", failed: true}
@@ -169,6 +170,7 @@ SETTING_SET: {name: max_skew_ms, value: 1000}
 CLUSTER_RETENTION_SET: {period_ms: 7776000000}
 TIME_GAPS_ACCEPTED: {gaps: [{start_ms: 1767009600000, end_ms: 1767614400000}]}
 BACKUP_FINISHED: {index: 5120}
+BACKUP_FAILED: {reason: "The disk is full."}
 MEMBER_REJOINED: {node: node-2, incarnation: "8c1f5e7a20d94b36"}
 MEMBER_CHANGE_BEGUN: {members: [node-1, node-2, node-4], adding: {node-4: {host: node-4.example.com, port: 7101, principal: *node_4}}}
 MEMBER_CHANGE_CANCELLED: {begun_at: 5120}

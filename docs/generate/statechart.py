@@ -14,7 +14,7 @@ from docs.generate.fields import render_fields
 from docs.generate.markdown import format_code_list, render_page, render_table
 from docs.generate.schemas import build_schemas, to_pascal_case
 from swoosh import state
-from swoosh.catalog import CHOICES, GUARDS
+from swoosh.catalog import CHOICES, CONDITIONS, GUARDS
 from swoosh.chart import Chart, Statechart, Transition
 
 _INTRODUCTION = """\
@@ -67,6 +67,9 @@ def render_statechart_page(chart: Chart) -> str:
         "regions in the third column are refused, except for those in the fourth. When the gate opens again, every",
         "region continues from the phase that it was in.\n",
         _render_gates(chart),
+        "These transitions pass a gate only under a condition. Roles, guards and the scan for secrets still apply.",
+        "[Restrictions](restrictions.md) says who can open a gate again.\n",
+        _render_gate_conditions(chart),
         "## Transitions of a project\n",
         "Each entry shows the change of phase, the roles that may sign the transition, its guards and its inputs.",
         "The role `proposer` stands for `proposer:<region>` or `proposer:*`. A guard is explained where it first",
@@ -120,6 +123,23 @@ def _render_gates(chart: Chart) -> str:
         for gate in chart.gates
     ]
     return render_table(("gate", "closed while", "blocks the regions", "except", "refusal code"), rows)
+
+
+def _render_gate_conditions(chart: Chart) -> str:
+    passing: dict[str, list[tuple[str, str]]] = {}
+    for gate in chart.gates:
+        for transition, conditions in gate.exempt_if.items():
+            for name in conditions:
+                passing.setdefault(name, []).append((gate.name, transition))
+    rows = [
+        (
+            format_code_list(sorted({transition for _, transition in pairs})),
+            ", ".join(dict.fromkeys(gate for gate, _ in pairs)),
+            read_summary(CONDITIONS[name]),
+        )
+        for name, pairs in passing.items()
+    ]
+    return render_table(("transitions", "gates", "condition"), rows)
 
 
 def _render_transitions(statechart: Statechart, guard_anchors: dict[str, str]) -> Iterator[str]:

@@ -409,7 +409,7 @@ class Board:
     ) -> Outcome:
         """Replace the title and the text of an open or stuck task.
 
-        Set ``outside`` if a stranger may have written the new text.
+        Set ``outside`` if a stranger may have written the new text. Since statechart 10, no edit removes that mark.
         """
         return await self._propose_step("TASK_EDITED", idem_key, task=task, title=title, text=text, outside=outside)
 
@@ -531,6 +531,16 @@ class Board:
         return await self._propose_with_signed_statement(
             "TASK_DONE", idem_key, statements.build_submission_statement(self.project, task, commit), inputs
         )
+
+    async def hold_submission(
+        self, task: str, commit: str, holds: Sequence[str] = (), *, withhold: bool = False, idem_key: str | None = None
+    ) -> Outcome:
+        """Make a submission wait for an approval again, because of new ``holds`` or because it lacks valid approvals.
+
+        With ``withhold``, an operator must also allow its push. This needs statechart version 10.
+        """
+        more = _omit_empty_inputs(holds=list(holds), withhold=withhold)
+        return await self._propose_step("TASK_HELD", idem_key, task=task, commit=commit, **more)
 
     async def allow_push(self, task: str, commit: str, *, idem_key: str | None = None) -> Outcome:
         """Allow a submission whose push was withheld to be pushed to the shared remote.

@@ -154,7 +154,8 @@ def record_trial(c: Context[TrialReport]) -> Mapping[str, Any]:
 
 @guard
 def capacity_available(c: Context[Allocation]) -> Verdict:
-    """Reads the capacity fact and the project's quota; refuses more than is free or allowed."""
+    """Reads the capacity fact and the project's quota; refuses more than was last reported as free, or is allowed.
+    Other allocations since that report are not subtracted."""
     wanted, quota = sum(asset.units for asset in c.inputs.assets), c.registry.setting("project_quota_units")
     fact = c.fresh("capacity", DEFAULT_CAPACITY_POOL)
     if fact is None:
@@ -217,6 +218,15 @@ def in_service_or_operator(c: Context[object]) -> Verdict:
         f"the operator {held.withdrawn_by} took the environment out of service ({held.health[:200]}); "
         "only an operator can put it back"
     )
+
+
+@guard
+def withdrawal_respected(c: Context[object]) -> Verdict:
+    """Reads the environment and the signer; refuses if an operator took an environment without assets out of service,
+    unless an operator signs."""
+    if c.regions.environment.assets:
+        return passed("the next environment will have other assets")
+    return in_service_or_operator(c)
 
 
 @guard
@@ -294,9 +304,9 @@ def saga_step(c: Context[AssetStep | AssetReceipt]) -> Mapping[str, Any]:
 
 
 @effect
-def record_environment(c: Context[EnvironmentBuilt]) -> Mapping[str, Any]:
-    """Record the hash of the environment that was built."""
-    return _replace_environment_fields(c, environment_hash=c.inputs.environment_hash)
+def record_environment_v2(c: Context[EnvironmentBuilt]) -> Mapping[str, Any]:
+    """Record the hash of the environment that was built, and that it has not been in service."""
+    return _replace_environment_fields(c, environment_hash=c.inputs.environment_hash, never_healthy=True)
 
 
 @effect
@@ -306,7 +316,7 @@ def return_to_service(c: Context[Content]) -> Mapping[str, Any]:
     An environment without assets also gets its hash here.
     """
     built = c.regions.environment.environment_hash or digest("environment", {})
-    changes = {"health": "green", "basis": c.inputs.content_hash, "withdrawn_by": UNSET}
+    changes = {"health": "green", "basis": c.inputs.content_hash, "withdrawn_by": UNSET, "never_healthy": UNSET}
     return _replace_environment_fields(c, environment_hash=built, **changes)
 
 
@@ -327,7 +337,13 @@ def remove_environment(c: Context[Reason]) -> Mapping[str, Any]:
     The reason is kept until the next allocation.
     """
     return _replace_environment_fields(
-        c, assets=MerkleMap(), environment_hash="", health=c.inputs.reason, basis="", withdrawn_by=UNSET
+        c,
+        assets=MerkleMap(),
+        environment_hash="",
+        health=c.inputs.reason,
+        basis="",
+        withdrawn_by=UNSET,
+        never_healthy=UNSET,
     )
 
 

@@ -13,7 +13,7 @@ from msgspec import UNSET, Meta
 from msgspec.structs import replace
 
 from swoosh import facts, limits
-from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.catalog import Context, SharedRegistry, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import is_blocking_severity, is_finding_released_or_allowed, said
 from swoosh.inputs import Address, Content, Inputs, Reason, Text, Word, check_names
 from swoosh.state import ContentVersion, IngestionRegion
@@ -55,13 +55,36 @@ class Validation(Inputs, frozen=True):
 
 @guard
 def content_clear(c: Context[object]) -> Verdict:
-    """Reads the policy finding about the fetched content; refuses if it is severe enough for a quarantine, unless a
+    """Reads the policy findings about the fetched content; refuses if one is severe enough for a quarantine, unless a
     person has released it."""
     candidate = c.regions.ingestion.candidate
-    fact = c.fresh("finding", candidate)
-    if fact is None:
-        return passed(f"no finding stands against {candidate}")
+    verdicts = [_judge_finding(c, fact) for fact in _list_valid_findings(c.registry, candidate, c.now_ms)]
+    return min(verdicts, key=lambda each: each.ok, default=passed(f"no finding stands against {candidate}"))
+
+
+def list_findings_to_keep(registry: SharedRegistry, new: facts.StoredFact, now_ms: int) -> tuple[facts.StoredFact, ...]:
+    """List the blocking findings that stay beside a ``new`` one. A scanner can correct only its own finding."""
+    return tuple(
+        each
+        for each in _list_valid_findings(registry, new.subject, now_ms)
+        if is_blocking_severity(said(each, facts.Finding).severity)
+        and _identify_finding(each) != _identify_finding(new)
+    )
+
+
+def _identify_finding(fact: facts.StoredFact) -> tuple[str, ...]:
     finding = said(fact, facts.Finding)
+    return fact.provider, finding.rule, finding.location, finding.value_hash
+
+
+def _list_valid_findings(registry: SharedRegistry, content: str, now_ms: int) -> list[facts.StoredFact]:
+    newest = registry.facts.get("finding", content)
+    reports = newest.list_with_earlier() if newest else ()
+    return [each for each in reports if each.expires_at > now_ms and registry.is_provider_trusted(each)]
+
+
+def _judge_finding(c: Context[object], fact: facts.StoredFact) -> Verdict:
+    candidate, finding = fact.subject, said(fact, facts.Finding)
     seen = f"{finding.rule[:80]} found {finding.severity[:40]} in {candidate} at {finding.location[:80] or 'no place'}"
     if not is_blocking_severity(finding.severity):
         return passed(f"{seen}, which policy lets through", facts=(fact.digest,))

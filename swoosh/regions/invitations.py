@@ -5,7 +5,7 @@ that registers the key of the person or machine that joins. swoosh/delegation.py
 each key gets.
 
 Each key that is registered here records in ``registered_by`` which key has registered it, and is revoked together with
-that key, unless it is an invitation that has been used. It never has the role admin.
+that key, unless it is an invitation that has been used. Only an admin can give it the role admin.
 """
 
 from __future__ import annotations

@@ -82,8 +82,8 @@ class QuarantineRelease(Inputs, frozen=True):
     findings: Annotated[tuple[ReviewedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
     """Exactly the findings in ``Policy.Findings``, in any order."""
     further: Count = 0
-    """How many of ``Policy.FurtherFindings`` you have reviewed too, counted from the first. The others are not
-    released, and can cause another quarantine."""
+    """How many of ``Policy.FurtherFindings`` you have reviewed too, counted from the first. The others keep the
+    project in quarantine, and become its findings."""
 
 
 class _NamedFinding(Protocol):
@@ -128,7 +128,8 @@ class PolicyUpdate(Inputs, frozen=True):
     """The address of the new policy, in a form of your choice. This transition does not fetch it."""
     quarantines: Annotated[tuple[str, ...], Meta(max_length=limits.POLICY_RULES_MAX)]
     """The names of all rules whose findings the new policy quarantines, spelled like ``Rule`` in ``Policy.Findings``.
-    Recorded findings of other rules are allowed, so an empty list ends the quarantine."""
+    Recorded findings of other rules are allowed, also in ``Policy.FurtherFindings``. So name other scanners' rules too;
+    an empty list ends the quarantine."""
 
     def __post_init__(self) -> None:
         check_names("quarantines", *self.quarantines)
@@ -137,7 +138,7 @@ class PolicyUpdate(Inputs, frozen=True):
 @guard
 def breach_grave(c: Context[Breach]) -> Verdict:
     """Reads the findings in the inputs; refuses unless one has the severity high, critical or quarantine, and has not
-    been released before."""
+    been released before. It also refuses more findings than a quarantine can keep."""
     grave = [finding for finding in c.inputs.findings if is_blocking_severity(finding.severity)]
     if not grave:
         words = ", ".join(sorted({finding.severity for finding in c.inputs.findings}))
@@ -150,6 +151,9 @@ def breach_grave(c: Context[Breach]) -> Verdict:
     ]
     if not counted:
         return refused("a policy signer has released these findings; go on without them")
+    most = limits.FINDINGS_MAX + limits.FURTHER_FINDINGS_MAX
+    if held.quarantined and len(_list_findings_after_breach(c)) > most:  # only since statechart 10
+        return refused(f"a quarantine keeps at most {most} findings; report these again after its release")
     return passed(f"{counted[0].rule} at {counted[0].location or 'no place'}: {len(counted)} findings quarantine")
 
 
@@ -178,23 +182,28 @@ def approved_by_policy_signer(c: Context[ApprovedFindings]) -> Verdict:
 
 
 @choice
-def policy_verdict(c: Context[PolicyUpdate]) -> str:
+def policy_verdict_v2(c: Context[PolicyUpdate]) -> str:
     """Return the phase after a policy update: QUARANTINED if the new policy still quarantines a recorded finding,
     and otherwise CLEAR.
     """
     return QUARANTINED if _list_still_forbidden_findings(c) else CLEAR
 
 
+@choice
+def release_verdict(c: Context[QuarantineRelease]) -> str:
+    """Return the phase after a release: QUARANTINED if it leaves out further findings, and otherwise CLEAR."""
+    return QUARANTINED if len(c.regions.policy.further_findings or ()) > c.inputs.further else CLEAR
+
+
 @effect
-def quarantine(c: Context[Breach]) -> Mapping[str, Any]:
-    """Record the findings that put the project on hold."""
-    findings = tuple(
-        PolicyFinding(found.rule, found.severity, found.location, found.value_hash, found.principal or c.principal)
-        for found in c.inputs.findings
-    )
-    version = c.inputs.policy_version or c.regions.policy.policy_version
-    return _replace_policy_fields(
-        c, quarantined=True, rationale=c.inputs.rationale, findings=findings, policy_version=version
+def quarantine_v2(c: Context[Breach]) -> Mapping[str, Any]:
+    """Record the findings that put the project on hold, after any for which it is quarantined already."""
+    policy, sent = c.regions.policy, c.inputs
+    return _store_findings(
+        c,
+        _list_findings_after_breach(c),
+        rationale=policy.rationale if policy.quarantined else sent.rationale,
+        policy_version=sent.policy_version or policy.policy_version,
     )
 
 
@@ -206,13 +215,12 @@ def add_further_findings(c: Context[ScanFindings]) -> Mapping[str, Any]:
 
 
 @effect
-def release_findings_v2(c: Context[QuarantineRelease]) -> Mapping[str, Any]:
-    """End the quarantine: record the reason, and move the reviewed findings to the list of released findings."""
-    policy = c.regions.policy
-    released = _extend_released(c, (*policy.findings, *(policy.further_findings or ())[: c.inputs.further]))
-    return _replace_policy_fields(
-        c, quarantined=False, rationale=c.inputs.reason, findings=(), further_findings=UNSET, released=released
-    )
+def release_findings_v3(c: Context[QuarantineRelease]) -> Mapping[str, Any]:
+    """Move the reviewed findings to the list of released findings. If none remains, record why the quarantine ends."""
+    policy, recorded = c.regions.policy, _list_recorded_findings(c)
+    count = len(policy.findings) + c.inputs.further
+    rationale = policy.rationale if recorded[count:] else c.inputs.reason
+    return _store_findings(c, recorded[count:], rationale=rationale, released=_extend_released(c, recorded[:count]))
 
 
 @effect
@@ -222,20 +230,18 @@ def release_approved_findings(c: Context[ApprovedFindings]) -> Mapping[str, Any]
 
 
 @effect
-def apply_policy_v2(c: Context[PolicyUpdate]) -> Mapping[str, Any]:
+def apply_policy_v3(c: Context[PolicyUpdate]) -> Mapping[str, Any]:
     """Keep only the recorded findings that the new policy still quarantines.
 
     The other findings are allowed until a later policy forbids them. Findings that a person has released stay released.
     """
     policy, sent, remaining = c.regions.policy, c.inputs, _list_still_forbidden_findings(c)
-    known = (*(policy.allowed or ()), *policy.findings)
+    known = (*(policy.allowed or ()), *_list_recorded_findings(c))
     allowed = tuple(each for each in known if each.rule not in sent.quarantines)[-limits.RELEASES_KEPT :]
-    return _replace_policy_fields(
+    return _store_findings(
         c,
-        quarantined=bool(remaining),
+        remaining,
         rationale=policy.rationale if remaining else f"policy {sent.policy_version}: {sent.policy}",
-        findings=remaining,
-        further_findings=policy.further_findings if remaining else UNSET,
         allowed=allowed or UNSET,
         policy_version=sent.policy_version,
     )
@@ -251,7 +257,27 @@ def _extend_released(c: Context[object], findings: Iterable[PolicyFinding]) -> t
 
 
 def _list_still_forbidden_findings(c: Context[PolicyUpdate]) -> tuple[PolicyFinding, ...]:
-    return tuple(finding for finding in c.regions.policy.findings if finding.rule in c.inputs.quarantines)
+    return tuple(finding for finding in _list_recorded_findings(c) if finding.rule in c.inputs.quarantines)
+
+
+def _list_recorded_findings(c: Context[object]) -> tuple[PolicyFinding, ...]:
+    return (*c.regions.policy.findings, *(c.regions.policy.further_findings or ()))
+
+
+def _list_findings_after_breach(c: Context[Breach]) -> tuple[PolicyFinding, ...]:
+    reported = (
+        PolicyFinding(each.rule, each.severity, each.location, each.value_hash, each.principal or c.principal)
+        for each in c.inputs.findings
+    )
+    return tuple(dict.fromkeys((*_list_recorded_findings(c), *reported)))
+
+
+def _store_findings(c: Context[object], findings: tuple[PolicyFinding, ...], **changes: Any) -> Mapping[str, Any]:
+    """Make these the findings of the quarantine, which lasts while there are any."""
+    first, further = findings[: limits.FINDINGS_MAX], findings[limits.FINDINGS_MAX :]
+    return _replace_policy_fields(
+        c, quarantined=bool(findings), findings=first, further_findings=further or UNSET, **changes
+    )
 
 
 def _replace_policy_fields(c: Context[object], **changes: Any) -> Mapping[str, Any]:

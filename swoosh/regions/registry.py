@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Annotated, Any, Protocol
 
-from msgspec import Meta, to_builtins
+from msgspec import UNSET, Meta, UnsetType, to_builtins
 from msgspec.structs import replace
 
-from swoosh import limits, principal, proposal, settings
+from swoosh import delegation, limits, principal, proposal, settings
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.errors import Malformed
 from swoosh.facts import KINDS
@@ -54,11 +54,11 @@ the clocks.
 
 
 @inputs
-class NewIdentity(Inputs, frozen=True):
+class KeyWithRoles(Inputs, frozen=True):
     """Gives a public key, its name, and its roles."""
 
     principal: Principal
-    """The principal of the key, from its owner: ``hmmm:pubkey:ed25519:`` and 64 hex digits. ``IDENTITY_ADDED`` replaces
+    """The principal of the key, from its owner: ``hmmm:pubkey:ed25519:`` and 64 hex digits. ``IDENTITY_ADDED`` changes
     an existing identity unless it is revoked, and ``ADMIN_AGENT_REGISTERED`` needs a new key."""
     name: Word
     """A name of your choice for the key's owner."""
@@ -68,14 +68,14 @@ class NewIdentity(Inputs, frozen=True):
     kind of fact (docs/reference/facts.md), and REGION is ``*`` or a project's region in lower case, except ``tasks``,
     ``results`` and ``retention``. ``reader`` only reads, and ``backup`` only makes backups and takes no ``projects``.
     ``ADMIN_AGENT_REGISTERED`` allows only ``agent`` and ``provider:agent``."""
-    projects: Annotated[tuple[str, ...], Meta(max_length=limits.IDENTITY_PROJECTS_MAX)] = ()
+    projects: Annotated[tuple[str, ...], Meta(max_length=limits.IDENTITY_PROJECTS_MAX)] | UnsetType = UNSET
     """The distinct ids of the projects in which you grant the roles, which may include ``@cluster``. Empty means all
-    projects."""
+    projects. If it is left out, a known key keeps its projects, and a new key gets all."""
 
     def __post_init__(self) -> None:
         check_distinct("roles", self.roles)
-        check_distinct("projects", self.projects)
-        for project in self.projects:
+        check_distinct("projects", self.projects or ())
+        for project in self.projects or ():
             _check_project_id(project)
 
 
@@ -89,8 +89,24 @@ class IdentityName(Inputs, frozen=True):
     """Why the key is revoked, as free text. It may be empty."""
 
 
+class _AnyIdentity(Protocol):
+    """Stands for ``KeyWithRoles`` and its retired versions."""
+
+    @property
+    def principal(self) -> str: ...
+
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def roles(self) -> tuple[str, ...]: ...
+
+    @property
+    def projects(self) -> tuple[str, ...] | UnsetType: ...
+
+
 @guard
-def identity_sound_v2(c: Context[NewIdentity]) -> Verdict:
+def identity_sound_v2(c: Context[_AnyIdentity]) -> Verdict:
     """Reads the identities; refuses a malformed or revoked key, an unknown role, the role policy together with a
     node or provider role, and the role backup for only some projects."""
     sent, entries = c.inputs, _get_cluster_regions(c).identities.entries
@@ -116,6 +132,22 @@ def identity_sound_v2(c: Context[NewIdentity]) -> Verdict:
 
 
 @guard
+def identity_changeable(c: Context[KeyWithRoles]) -> Verdict:
+    """Reads the identities; refuses an invitation's key, and the role backup for a key that stays limited to some
+    projects."""
+    known = _get_cluster_regions(c).identities.entries.get(principal.normalise(c.inputs.principal))
+    if known is None:
+        return passed("the key is new")
+    if known.expires_ms:
+        return refused(f"this key is the invitation for {known.name}; name the key with which they have joined")
+    if BACKUP_ROLE in c.inputs.roles and c.inputs.projects is UNSET and known.projects:
+        return refused(
+            f"a backup holds all projects, but {known.name} is limited to some; send an empty list of projects"
+        )
+    return passed(f"the key is known as {known.name}")
+
+
+@guard
 def identity_known(c: Context[IdentityName]) -> Verdict:
     """Reads the identities; refuses a key that is not registered, or is already revoked."""
     held = _get_cluster_regions(c).identities.entries.get(principal.normalise(c.inputs.principal))
@@ -125,20 +157,23 @@ def identity_known(c: Context[IdentityName]) -> Verdict:
 
 
 @guard
-def admin_remains(c: Context[NewIdentity | IdentityName]) -> Verdict:
+def admin_remains(c: Context[_AnyIdentity | IdentityName]) -> Verdict:
     """Reads the identities; refuses to leave the cluster without an admin."""
     entries, name = _get_cluster_regions(c).identities.entries, principal.normalise(c.inputs.principal)
-    held = entries.get(name)
-    keeps = isinstance(c.inputs, NewIdentity) and _is_admin(_build_identity(c.inputs))
-    if held is None or not _is_admin(held) or keeps:
+    if isinstance(c.inputs, IdentityName):
+        losing = [name, *delegation.list_dependent_keys(entries, name)]
+    else:
+        losing = [] if _is_admin(_build_identity(c.inputs)) else [name]
+    admins = [key for key in losing if key in entries and _is_admin(entries[key])]
+    if not admins:
         return passed("the number of admins does not fall")
-    if not any(_is_admin(identity) for other, identity in entries.items() if other != name):
-        return refused(f"{held.name} is the last admin; add another one first")
+    if not any(_is_admin(identity) for other, identity in entries.items() if other not in admins):
+        return refused(f"{entries[admins[0]].name} is the last admin; add another one first")
     return passed("another admin remains")
 
 
 @guard
-def only_agent_roles(c: Context[NewIdentity]) -> Verdict:
+def only_agent_roles(c: Context[_AnyIdentity]) -> Verdict:
     """Reads the inputs; refuses every role but agent and provider:agent."""
     if others := [role[:80] for role in c.inputs.roles if role not in ("agent", "provider:agent")]:
         return refused(f"an agent cannot be {', '.join(others)}; register such a key with IDENTITY_ADDED")
@@ -146,22 +181,26 @@ def only_agent_roles(c: Context[NewIdentity]) -> Verdict:
 
 
 @effect
-def register_admin_agent(c: Context[NewIdentity]) -> Mapping[str, Any]:
+def register_admin_agent(c: Context[_AnyIdentity]) -> Mapping[str, Any]:
     """Register the key as the signer's own agent."""
     region, agent = _get_cluster_regions(c).identities, replace(_build_identity(c.inputs), registered_by=c.signer)
     return {"identities": replace(region, entries=region.entries.set(principal.normalise(c.inputs.principal), agent))}
 
 
 @effect
-def add_identity(c: Context[NewIdentity]) -> Mapping[str, Any]:
-    """Register the key. If it is registered already, replace its name, roles and projects."""
-    held = _get_cluster_regions(c).identities
-    entries = held.entries.set(principal.normalise(c.inputs.principal), _build_identity(c.inputs))
-    return {"identities": replace(held, entries=entries)}
+def add_identity_v2(c: Context[KeyWithRoles]) -> Mapping[str, Any]:
+    """Register the key. A known key is still revoked with its owner, and keeps its projects unless the inputs have
+    any."""
+    region, key = _get_cluster_regions(c).identities, principal.normalise(c.inputs.principal)
+    identity = _build_identity(c.inputs)
+    if known := region.entries.get(key):
+        projects = known.projects if c.inputs.projects is UNSET else identity.projects
+        identity = replace(known, name=identity.name, roles=identity.roles, projects=projects)
+    return {"identities": replace(region, entries=region.entries.set(key, identity))}
 
 
-def _build_identity(sent: NewIdentity) -> Identity:
-    return Identity(sent.name, tuple(sorted(sent.roles)), tuple(sorted(sent.projects)))
+def _build_identity(sent: _AnyIdentity) -> Identity:
+    return Identity(sent.name, tuple(sorted(sent.roles)), tuple(sorted(sent.projects or ())))
 
 
 def _is_admin(identity: Identity) -> bool:

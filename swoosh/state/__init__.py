@@ -109,6 +109,7 @@ from swoosh.state.project import (
 )
 from swoosh.state.registry import (
     ActiveChartRegion,
+    FailedBackup,
     FeatureFlag,
     FinishedBackup,
     FlagsRegion,
@@ -194,6 +195,7 @@ __all__ = [
     "Erasure",
     "EvidenceRun",
     "Execution",
+    "FailedBackup",
     "FeatureFlag",
     "Finding",
     "FindingKind",

@@ -66,3 +66,6 @@ class EnvironmentRegion(StateRegion, frozen=True):
     trial: Trial | msgspec.UnsetType = msgspec.UNSET
     """The last trial run, from ENVIRONMENT_TRIAL_RECORDED, if any. CYCLE_PLAN_LOCKED needs one that has passed with the
     board's current setup command."""
+    never_healthy: bool | msgspec.UnsetType = msgspec.UNSET
+    """True from ENVIRONMENT_PROVISIONED until the assets first go into service, since statechart 10. Otherwise
+    missing."""

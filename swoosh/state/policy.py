@@ -43,5 +43,5 @@ class Policy(StateRegion, frozen=True):
     allowed: tuple[PolicyFinding, ...] | msgspec.UnsetType = msgspec.UNSET
     """The latest 256 findings that pass only because the policy of POLICY_UPDATED allows them, or missing."""
     further_findings: tuple[PolicyFinding, ...] | msgspec.UnsetType = msgspec.UNSET
-    """The findings of the same scan for which ``Findings`` has no room, from POLICY_FINDINGS_ADDED, or missing.
+    """The findings from POLICY_FINDINGS_ADDED, and others for which ``Findings`` has no room, or missing.
     ``further`` in POLICY_QUARANTINE_RELEASED says how many of them are released, from the first."""

@@ -74,6 +74,17 @@ class FinishedBackup(StateValue, frozen=True):
     """When the backup was reported, in ms since 1970."""
 
 
+class FailedBackup(StateValue, frozen=True):
+    """Describes a backup that could not be stored or verified."""
+
+    cluster_id: str
+    """The id of the cluster whose backup has failed."""
+    reason: str
+    """The error, as text."""
+    failed_ms: int
+    """When the failure was reported, in ms since 1970."""
+
+
 class SettingsRegion(StateRegion, frozen=True):
     """Holds the cluster's settings that differ from their defaults."""
 
@@ -87,6 +98,8 @@ class SettingsRegion(StateRegion, frozen=True):
     have accepted them with TIME_GAPS_ACCEPTED, so they count toward the age of records."""
     last_backup: FinishedBackup | msgspec.UnsetType = msgspec.UNSET
     """The backup of the latest BACKUP_FINISHED. Missing before the first."""
+    failed_backup: FailedBackup | msgspec.UnsetType = msgspec.UNSET
+    """The failure of the latest BACKUP_FAILED, which stays after later backups. Missing before the first."""
 
 
 class ActiveChartRegion(StateRegion, frozen=True):

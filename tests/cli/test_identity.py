@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.home import RepositoryHome
-from cluster.agents.receipts.registry import register_identity
+from cluster.agents.receipts.registry import IdentityCache, register_identity
 from swoosh.client import Client, Key
 from swoosh.state import Identity
 from tests.cli.conftest import Operator, key_file
@@ -107,3 +107,21 @@ async def test_the_agents_of_the_last_admin_stay_when_its_revocation_is_refused(
         await register_identity(client, agent, Identity("claude-1", ("agent",)), as_released)
     done = await operator.run("identity", "revoke", "admin", "--yes", "--key", admin)
     assert done.exit_code == 1 and "last admin" in done.output and not await revoked(operator)
+
+
+@pytest.mark.parametrize(
+    ("options", "projects"),
+    [((), ("atlas",)), (("--project", ""), ("atlas",)), (("--project", "b"), ("b",)), (("--all-projects",), ())],
+)
+async def test_another_role_changes_neither_the_projects_nor_the_owner_of_a_key(operator, admin, options, projects):
+    bot = KEYS["stranger"].principal
+    await step(
+        operator.url, ADMIN, "ADMIN_AGENT_REGISTERED", principal=bot, name="bot", roles=["agent"], projects=["atlas"]
+    )
+    done = await operator.run("identity", "add", "bot", bot, "--role", "agent,elector", *options, "--key", admin)
+    assert ("stays limited to atlas" in done.stderr) is (projects == ("atlas",))
+    async with Client(operator.url) as client:
+        registry = IdentityCache(client)
+        await registry.refresh_if_changed()
+    assert registry.identities[bot] == Identity("bot", ("agent", "elector"), projects, registered_by=ADMIN.principal)
+    assert ADMIN.principal in registry.get_valid_certificates(bot)

@@ -164,7 +164,7 @@ FAULTS: dict[str, tuple[Callable[[Any], None], str]] = {
     "unknown source": (_set("CONTROL_PAUSED", "from", ["ASLEEP"]), r"pause has no phase \['ASLEEP'\]"),
     "unknown phase asked for": (_set("CONTROL_PAUSED", "asks", {"boot": ["ASLEEP"]}), "boot has no phase"),
     "unknown region moved": (_set("CONTROL_PAUSED", "also", {"weather": "RAIN"}), "unknown region weather"),
-    "unknown choice": (_set("POLICY_UPDATED", "to", {"choice": "policy_verdict", "of": ["MAYBE"]}), "no phase"),
+    "unknown choice": (_set("POLICY_UPDATED", "to", {"choice": "policy_verdict_v2", "of": ["MAYBE"]}), "no phase"),
     "a source without a target": (
         _set("ENVIRONMENT_EFFECT_REVERTED", "to", {"PROVISION": "PROVISION"}),
         "must name a target for every phase",
@@ -236,7 +236,7 @@ def test_a_chart_of_this_build_names_every_function(kind: str) -> None:
     [
         (catalog.GUARDS, "quorum_certificate"),
         (catalog.EFFECTS, "seat_members"),
-        (catalog.CHOICES, "policy_verdict"),
+        (catalog.CHOICES, "policy_verdict_v2"),
         (catalog.INPUTS, "QuorumCertificate"),
     ],
 )

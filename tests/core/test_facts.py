@@ -97,3 +97,20 @@ def test_a_full_board_accepts_a_new_fact_only_if_another_is_removed(monkeypatch:
     assert isinstance(solo.fact("capacity", "a", {"units_free": 2}), FactAccepted), "what is known is kept up to date"
     solo.tick(3 * 24 * 3_600_000)
     assert isinstance(solo.fact("capacity", "c", {"units_free": 1}), FactAccepted)
+
+
+def test_a_blocking_finding_outlasts_a_later_one_that_is_outdated() -> None:
+    solo, week_ms = Solo(the_chart()), 7 * 24 * 3_600_000
+    solo.fact("finding", "content", {"rule": "key", "severity": "high"}, expires_at=solo.now_ms + 2 * week_ms)
+    solo.fact("finding", "content", {"rule": "tone", "severity": "low"})
+    for is_kept in True, False:
+        solo.tick(week_ms + 1)
+        solo.fact("capacity", "default", {"units_free": 1})
+        assert (solo.machine.registry.facts.get("finding", "content") is not None) is is_kept
+
+
+def test_findings_about_one_content_are_limited() -> None:
+    solo = Solo(the_chart())
+    bodies = [{"rule": f"rule-{number}", "severity": "high"} for number in range(limits.FINDINGS_MAX + 1)]
+    *accepted, last = (solo.fact("finding", "content", body) for body in bodies)
+    assert all(isinstance(each, FactAccepted) for each in accepted) and "the limit" in last.reasons[0]

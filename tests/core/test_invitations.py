@@ -95,7 +95,7 @@ def test_nobody_in_the_chain_signs_more_than_their_steps(team):
 
     assert may_sign("letter", CLUSTER) == {"INVITATION_ACCEPTED"}
     assert may_sign("grace", CLUSTER) == may_sign("box", CLUSTER) == {"AGENT_REGISTERED"}
-    assert may_sign("box", "default") == {"TASK_PUSHED", "TASK_PUSH_FAILED"}, "it pushes its agents' work"
+    assert may_sign("box", "default") == {"TASK_HELD", "TASK_PUSHED", "TASK_PUSH_FAILED"}, "it pushes its agents' work"
     assert not may_sign("letter", "default") | may_sign("claude-1", CLUSTER)
     assert not may_sign("grace", "other") | may_sign("claude-1", "other")
     assert team.invites("third", signer="grace", name="eve").failing_guard == "authorised"
@@ -140,12 +140,12 @@ def test_a_key_is_revoked_with_those_that_it_has_registered(team, name, others):
     assert not isinstance(team.registers("one"), Accepted)
 
 
-def test_a_key_that_an_admin_has_registered_again_stands_on_its_own(team):
+def test_a_key_that_an_admin_has_registered_again_is_still_revoked_with_its_owner(team):
     team.joins(), team.registers("one")
-    team.propose("IDENTITY_ADDED", {"principal": team.key("one"), "name": "one", "roles": ["admin"]})
-    team.revokes("root")
-    team.propose("IDENTITY_REVOKED", {"principal": team.key("grace")}, signer="one")
-    assert team.revoked() == {"root", "grace"}
+    changed = team.propose("IDENTITY_ADDED", {"principal": team.key("one"), "name": "one", "roles": ["operator"]})
+    assert isinstance(changed, Accepted)
+    team.revokes("grace")
+    assert team.revoked() == {"grace", "one"}
 
 
 def test_the_agents_of_a_key_are_bounded(team, monkeypatch):

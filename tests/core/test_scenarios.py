@@ -62,7 +62,7 @@ def test_every_transition_is_refused_in_a_wrong_phase() -> None:
     """Except transitions of regions with a single phase, and PROJECT_CLOSED, which only the last phase refuses."""
     refused = {outcome.transition for outcome in refusals() if outcome.code is Code.WRONG_PHASE}
     open_everywhere = {"PROJECT_CLOSED", "POLICY_UPDATED", "PROJECT_ERASED", "ENVIRONMENT_TRIAL_RECORDED"}
-    open_everywhere.add("EXECUTION_SUBMISSION_RECEIVED")
+    open_everywhere |= {"EXECUTION_SUBMISSION_RECEIVED", "POLICY_BREACHED"}
     chart = the_chart().project
     phased = {row.name for row in chart.transitions.values() if len(chart.regions[row.region].phases) > 1}
     demand(phased - refused - open_everywhere, "transitions never tried in a wrong phase")

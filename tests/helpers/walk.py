@@ -455,6 +455,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
         attempt={"number": 1},
     ),
     "TASK_DONE_LATE": _finish_late,
+    "TASK_HELD": _unpushed("TASK_HELD", holds=["it changes protected paths"]),
     "TASK_PUSH_ALLOWED": _unpushed("TASK_PUSH_ALLOWED"),
     "TASK_PUSHED": _unpushed("TASK_PUSHED", branch="swoosh/tasks/t0"),
     "TASK_PUSH_FAILED": _unpushed("TASK_PUSH_FAILED", reason="the hook declines it", failed=True),

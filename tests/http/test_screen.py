@@ -131,6 +131,18 @@ async def test_a_project_that_does_not_exist_is_not_created_with_a_secret(desk: 
 
 
 @pytest.mark.usefixtures("apollo")
+async def test_a_quarantine_records_a_second_secret_and_scans_what_passes_it(desk: Desk, ask: Caller) -> None:
+    await ask.post("/transition", sources(desk, CANARY))
+    await ask.post("/transition", sources(desk, f"api_key={A20}", "k2"))
+    assert [each.rule for each in desk.machine.project("apollo").regions.policy.findings] == [
+        "openai-secret",
+        "api-key",
+    ]
+    stop = desk.draft("TASK_STOPPED", "k3", "operator", project="apollo", inputs={"task": "a", "reason": CANARY})
+    assert (await ask.post("/transition", desk.signed(stop))).body["findings"] and is_clean(desk, ask)
+
+
+@pytest.mark.usefixtures("apollo")
 async def test_a_dry_run_reports_findings_and_does_not_quarantine(desk: Desk, ask: Caller) -> None:
     reply = await ask.post("/transition?dry_run=true", sources(desk, CANARY))
     assert reply.body["code"] == "QUARANTINED" and reply.body["findings"]

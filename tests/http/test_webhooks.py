@@ -167,6 +167,18 @@ async def test_closing_an_issue_drops_its_task_and_opening_it_again_opens_it(sit
 
 
 @every_forge
+async def test_events_take_effect_in_a_hold_since_they_are_sent_only_once(site: Site, forge: str) -> None:
+    site.does(forge, "CONTROL_PAUSED", {"reason": "an audit"})
+    issue = Issue(forge, "lena", "swoosh", "bzzz-task")
+    await site.hears(forge, issue.opened())
+    await site.hears(forge, issue.edited("lena", "New"))
+    await site.hears(forge, issue.closed("lena"))
+    assert (site.task(forge).state, site.task(forge).text) == ("DROPPED", "New")
+    await site.hears(forge, issue.reopened("lena"))
+    assert site.task(forge).state == "OPEN"
+
+
+@every_forge
 async def test_a_closed_issue_begins_nothing_whatever_happens_to_it(site: Site, forge: str) -> None:
     issue = Issue(forge, "lena", "swoosh", "bzzz-task", "chorus-entrypoint", title="Design Brief: atlas")
     issue.state = "closed"

@@ -3,6 +3,7 @@ From format 5 on, a second project has a council on the board, with one cycle en
 From format 6 on, the first project also has a member's result that waits for REVERB, and the second a brief that was
 verified and then revised.
 From format 7 on, the second also has a brief whose verdicts have a basis, and that a person has overruled.
+From format 8 on, a third project has held work and new assets, two scanners have reported, and a backup has failed.
 
     .venv/bin/python -m tests.released.council_maker tests/released FORMAT
 
@@ -130,6 +131,31 @@ async def add_overruled_brief(cluster):
     await sign("operator", "BRIEF_CRITERION_UNMET", {"task": "shop", "criterion": "sort", "reason": "It is reversed."})
 
 
+async def add_restrictions(cluster):
+    project = "cassini"
+    sign = partial(step, cluster, "operator", project=project)
+    await create(cluster, project)
+    async with cluster.open_client("provider") as client:
+        await client.ready(project)
+        await client.fact("capacity", "default", {"units_free": 9}, valid_ms=60_000)
+        for rule, severity in ("private-key", "critical"), ("tone", "low"):
+            await client.fact("finding", CONTENT, {"rule": rule, "severity": severity}, valid_ms=60_000)
+    await sign("TASKS_CONFIGURED", {"approvals": 0})
+    unpushed = {"machine": "laptop", "cause": "refused", "reason": "Authentication failed"}
+    for task, more in ("lexer", {}), ("parser", {"unpushed": unpushed}):
+        await sign("TASKS_ADDED", {"tasks": [{"id": task, "title": task}]})
+        await sign("TASK_CLAIMED", {"task": task, "agent": "ada", "lease_ms": 60_000})
+        await sign("TASK_DONE", {"task": task, "commit": "1" * 40, **more})
+        await sign("TASK_HELD", {"task": task, "commit": "1" * 40, "holds": ["it changes ci.yml"], "withhold": True})
+    await sign("TASK_MERGED", {"task": "lexer", "commit": "1" * 40, "merged": "2" * 40})
+    await sign("TASK_PUSH_ALLOWED", {"task": "parser", "commit": "1" * 40})
+    await sign("ENVIRONMENT_CAPACITY_ALLOCATED", {"assets": [{"name": "db", "kind": "database", "units": 1}]})
+    await sign("ENVIRONMENT_EFFECT_REQUESTED", {"asset": "db", "effect": "up"})
+    await sign("ENVIRONMENT_EFFECT_CONFIRMED", {"asset": "db", "effect": "up", "receipt": CONTENT})
+    await sign("ENVIRONMENT_PROVISIONED", {"environment_hash": CONTENT})
+    await step(cluster, "admin", "BACKUP_FAILED", {"reason": "The disk is full."}, project=CLUSTER)
+
+
 async def fill(cluster, stored_format):
     await prepare(cluster, PROJECT)
     now = await regions(cluster)
@@ -171,6 +197,8 @@ async def fill(cluster, stored_format):
         await step(cluster, "admin", "SETTING_SET", {"name": "council_plan", "value": "brief"}, project=CLUSTER)
     if stored_format >= 7:
         await add_overruled_brief(cluster)
+    if stored_format >= 8:
+        await add_restrictions(cluster)
 
 
 async def main(target, stored_format):

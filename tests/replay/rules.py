@@ -23,11 +23,22 @@ from swoosh.hashing import compute_hex_digest
 RECORDED = Path(__file__).with_name("rules.json")
 CORE = Path(swoosh.__file__).parent
 SHARED = (
-    *("guards", "inputs", "limits", "windows", "quorum", "pins", "budgets", "delegation"),
+    *(
+        "guards",
+        "inputs",
+        "limits",
+        "windows",
+        "quorum",
+        "pins",
+        "budgets",
+        "delegation",
+        "approvals",
+        "gate_conditions",
+    ),
     *("board_council", "council_description", "council_review", "member_submissions", "removed_tasks", "retention"),
 )
 """These modules outside of regions/ hold code that rules use."""
-_KINDS = ("guard", "effect", "choice", "inputs")
+_KINDS = ("guard", "effect", "choice", "condition", "inputs")
 _DECIDES_NOTHING = {"returns", "type_params", "ctx", "kind", "lineno", "col_offset"}
 
 

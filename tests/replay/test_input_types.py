@@ -26,6 +26,9 @@ def list_pairs():
             rules = [catalog.GUARDS[name] for name in transition.judged_by]
             rules += [catalog.EFFECTS[transition.effect]] if transition.effect else []
             rules += [catalog.CHOICES[transition.choice.name]] if transition.choice else []
+            rules += [
+                catalog.CONDITIONS[name] for gate in chart.gates for name in gate.exempt_if.get(transition.name, ())
+            ]
             pairs |= {(rule, catalog.INPUTS[transition.inputs]) for rule in rules if ".retired." not in rule.__module__}
     return sorted(pairs, key=repr)
 

@@ -16,7 +16,13 @@ These rules, or helpers that they use, have changed since a release: {changed}.
 Old log entries are judged by them again, and by nodes of two releases at the same time. If one could now decide
 otherwise or pass with other words, restore it, and follow "Change a released rule" in CONTRIBUTING.md.
 If all decide as before, which `make compare-rules` checks, run `make rules`."""
-TABLES = {"guard": catalog.GUARDS, "effect": catalog.EFFECTS, "choice": catalog.CHOICES, "inputs": catalog.INPUTS}
+TABLES = {
+    "guard": catalog.GUARDS,
+    "effect": catalog.EFFECTS,
+    "choice": catalog.CHOICES,
+    "condition": catalog.CONDITIONS,
+    "inputs": catalog.INPUTS,
+}
 
 
 def test_no_released_rule_is_changed_in_place() -> None:

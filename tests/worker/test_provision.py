@@ -16,6 +16,7 @@ from swoosh import state
 from swoosh.client import State
 from swoosh.outcome import Accepted
 from swoosh.regions.environment import Allocation
+from tests.helpers.charts import released_chart
 from tests.helpers.script import LeapClock
 from tests.helpers.worker_world import World, seen
 
@@ -25,8 +26,8 @@ WANTED = msgspec.convert({"assets": [{"name": name, "kind": "vm", "units": 1} fo
 class Stage:
     """A project, a leader that answers requests when the test says so, and workers that may be replaced."""
 
-    def __init__(self, patience: float = 60.0) -> None:
-        self.solo, self.clock, self.patience = Solo(the_chart()), LeapClock(), patience
+    def __init__(self, patience: float = 60.0, chart=None) -> None:
+        self.solo, self.clock, self.patience = Solo(chart or the_chart()), LeapClock(), patience
         steer.drive(self.solo, lambda regions: regions.ingestion.phase == "READY")
         self.solo.fact("capacity", "default", {"units_free": 9})
         self.said: list[str] = []
@@ -91,6 +92,14 @@ class Stage:
                 case WorkerWait():
                     self.answer()
         raise AssertionError(self.steps)
+
+    async def degrade_and_run_out_of_patience(self) -> None:
+        self.solo.fact("health", "default", {"status": "amber"})
+        assert isinstance(self.solo.propose("ENVIRONMENT_DEGRADED", {"reason": "amber"}), Accepted)
+        self.replaced()
+        self.steps.clear()
+        assert isinstance(await self.ascend(), WorkerWait)
+        self.clock.now += self.patience
 
     @property
     def phase(self) -> str:
@@ -173,6 +182,37 @@ async def test_everything_is_reverted_if_the_receiver_does_not_answer_in_time() 
     assert stage.phase == "ALLOCATE"
 
 
+@pytest.mark.parametrize("is_upgraded", [True, False])
+async def test_assets_that_have_been_in_service_are_not_reverted(is_upgraded):
+    stage = Stage(chart=the_chart() if is_upgraded else released_chart(9))
+    await stage.go(stage.ascend)
+    await stage.degrade_and_run_out_of_patience()
+    with pytest.raises(WorkerGaveUp, match=r"nothing was removed.*--teardown"):
+        await stage.ascend()
+
+    stage.take(await stage.descend())  # a teardown that is interrupted after the first asset
+    stage.answer()
+    stage.replaced()
+    assert "--teardown" in (await stage.ascend()).what
+
+
+@pytest.mark.parametrize("recovers", [True, False])
+async def test_assets_that_were_never_healthy_are_reverted_unless_they_recover_first(recovers):
+    stage = Stage()
+    while stage.phase != "HEALTHCHECK":
+        stage.answer()
+        stage.take(await stage.ascend())
+    await stage.degrade_and_run_out_of_patience()
+    assert (await stage.ascend()).transition == "ENVIRONMENT_EFFECT_REVERT_REQUESTED"
+    if recovers:
+        stage.solo.fact("health", "default", {"status": "green"})
+        stage.solo.propose("ENVIRONMENT_HEALTHY", {"content_hash": stage.solo.regions().ingestion.content_hash})
+        assert isinstance(await stage.ascend(), WorkerDone)
+    else:
+        with pytest.raises(WorkerGaveUp, match="everything was reverted"):
+            await stage.go(stage.ascend)
+
+
 async def test_the_timeout_applies_to_each_asset_separately() -> None:
     stage = Stage(patience=30.0)
 
@@ -253,7 +293,8 @@ async def test_an_environment_without_assets_is_torn_down_before_it_gets_some():
     stage.solo.propose("ENVIRONMENT_HEALTHY", content, signer="op")
     with pytest.raises(WorkerGaveUp, match=r"without assets.*--teardown"):
         await stage.ascend()
-    await stage.go(stage.descend)
+    while isinstance(due := await stage.descend(), WorkerStep):
+        assert isinstance(stage.solo.propose(due.transition, due.inputs, signer="op"), Accepted)
     assert "3 assets" in (await stage.go(stage.ascend)).what
 
 

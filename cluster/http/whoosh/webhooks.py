@@ -319,7 +319,7 @@ def _decide_on_eligible_issue(
         return ingest.build_add_task_intent(name, issue, wording, says)
     if task.removed:
         return _build_removed_task_response(name, task)
-    if (task.title, task.text, task.outside) == (issue.title, issue.text, wording["outside"]):
+    if (task.title, task.text, task.outside) == (issue.title, issue.text, task.outside or wording["outside"]):
         if not (issue_details.differs_from_task(task) and can_change_task_text(task)):
             return ingest.build_already_added_decision(name, says)
     elif needs_label_off and read_latest_issue_note(task, IssueNoteTopic.LABEL) != hash_title_and_text(

@@ -96,7 +96,7 @@ class NewTaskInput(Inputs, frozen=True):
     goal: bool = False
     """Whether the task asks an agent to propose a plan of further tasks. An agent cannot add a goal."""
     auto_accept: bool = False
-    """Whether the goal's plan needs no approval. It may be true only together with ``goal``."""
+    """Whether the goal's plan needs no approval. It may be true only with ``goal``, and without ``outside``."""
     issue: IssueDetailsInput | None = None
     """The labels and the priority of the task's issue at the forge, or null if it has no issue."""
     acceptance: Text | UnsetType = UNSET
@@ -201,7 +201,7 @@ def follow_ups_allowed(c: Context[HasTasks[_AnyNewTask]]) -> Verdict:
     """Reads the board's rules; refuses tasks from an agent if they exceed the project's limit on follow-up tasks, are
     goals, or claim to come from a plan."""
     board, new = c.regions.tasks, c.inputs.tasks
-    if not _is_signed_by_agent(c):
+    if not is_signed_by_agent(c):
         return passed("no agent adds them")
     if any(task.goal or task.origin for task in new):
         return refused("an agent can add only ordinary tasks; leave out goal and origin")
@@ -214,7 +214,7 @@ def follow_ups_allowed(c: Context[HasTasks[_AnyNewTask]]) -> Verdict:
     return passed(f"tasks from agents so far: {added}")
 
 
-def _is_signed_by_agent(c: Context[object]) -> bool:
+def is_signed_by_agent(c: Context[object]) -> bool:
     """Return whether the proposal's signer has only an agent's rights.
 
     That is not so for operators and proposers, or for a node that signs on behalf of a forge or of WHOOSH's callers.
@@ -246,12 +246,21 @@ def acceptance_from_operator(c: Context[HasTasks[_HasAcceptance]]) -> Verdict:
     return passed("an operator names the acceptance commands")
 
 
+@guard
+def outside_plans_reviewed(c: Context[TasksWithCommands]) -> Verdict:
+    """Reads the inputs; refuses an outsider's goal whose plan would need no approval."""
+    for task in c.inputs.tasks:
+        if task.outside and task.auto_accept:
+            return refused(f"a person must see the plan for the outsider's goal {task.id}; leave out auto_accept")
+    return passed("no outsider's plan is accepted unseen")
+
+
 @effect
 def add_tasks_v3(c: Context[TasksWithCommands]) -> Mapping[str, Any]:
     """Put the tasks on the board. If an agent adds them, count them and record that agent in each."""
     board = c.regions.tasks
     new = [(sent.id, _build_board_task(sent, c.now_ms)) for sent in c.inputs.tasks]
-    if _is_signed_by_agent(c):
+    if is_signed_by_agent(c):
         new = [(name, replace(task, added_by=c.principal)) for name, task in new]
         board = replace(board, follow_ups=(board.follow_ups or 0) + len(new))
     return {"tasks": append_tasks(board, new, c.now_ms)}

@@ -27,6 +27,7 @@ from swoosh.state import (
     VerdictBasis,
     Verification,
     Wait,
+    WaitCause,
 )
 
 CriterionText = Annotated[str, Meta(min_length=1, max_length=limits.CRITERION_CHARS_MAX)]
@@ -105,10 +106,11 @@ def brief_revisable(c: Context[BriefText]) -> Verdict:
 
 
 @effect
-def revise_brief(c: Context[BriefText]) -> Mapping[str, Any]:
+def revise_brief_v2(c: Context[BriefText]) -> Mapping[str, Any]:
     """Store the new revision, and open the brief for another plan. Its tasks that have not begun wait for that plan.
 
-    A planner that is running is stopped, and a plan that awaits its acceptance is withdrawn.
+    A planner that is running is stopped, and a plan that awaits its acceptance is withdrawn. A brief that a person has
+    stopped stays so.
     """
     sent, before = c.inputs, get_proposal_task(c)
     brief, outside = briefs.get_brief(before), before.outside or sent.outside
@@ -116,7 +118,8 @@ def revise_brief(c: Context[BriefText]) -> Mapping[str, Any]:
     brief = replace(brief, revision=brief.revision + 1, accepted_text=accepted_text)
     marker = replace(before.goal or Goal(), auto_accept=sent.auto_accept and not outside, brief=brief)
     goal = replace(before, title=sent.title, text=sent.text, outside=outside, goal=marker)
-    if not brief.is_checklist:
+    is_stopped = before.state == "STUCK" and before.wait and before.wait.outcome == WaitCause.STOPPED
+    if not (brief.is_checklist or is_stopped):
         goal = brief_plans.open_for_next_round(goal, c.regions.tasks.rules, c.now_ms)
     board = attempts.store_task_and_interrupt_attempt(c, goal, "the brief was edited")
     waiting = [

@@ -40,7 +40,7 @@ class EditedTask(Inputs, frozen=True):
     text: Body = ""
     """The whole new instructions, as free text. An empty or missing value erases the current text."""
     outside: bool = False
-    """Whether a stranger may have written the title or the text. It replaces the current value, even if left out."""
+    """Whether a stranger may have written the title or the text. Once true, it stays true."""
     issue: adding.IssueDetailsInput | None = None
     """The issue's current labels and priority at the forge; null keeps the recorded ones. It is ignored if the task has
     no ``Issue``."""
@@ -58,10 +58,15 @@ def task_unbegun(c: Context[HasTask]) -> Verdict:
 
 
 @effect
-def edit_task_v2(c: Context[EditedTask]) -> Mapping[str, Any]:
-    """Replace the title and the text, and the details of the issue if the task has some."""
+def edit_task_v3(c: Context[EditedTask]) -> Mapping[str, Any]:
+    """Replace the title and the text, and the details of the issue if the task has some.
+
+    An outsider's task stays one, since earlier attempts have read its text, and a person must see its plan.
+    """
     task, sent = get_proposal_task(c), c.inputs
-    edited = replace(task, title=sent.title, text=sent.text, outside=sent.outside)
+    edited = replace(task, title=sent.title, text=sent.text, outside=task.outside or sent.outside)
+    if edited.outside and task.goal:
+        edited = replace(edited, goal=replace(task.goal, auto_accept=False))
     if task.issue and sent.issue:
         issue = replace(task.issue, labels=sent.issue.labels, priority=sent.issue.priority)
         edited = usage.mark_stuck_if_budget_spent(replace(edited, issue=issue), c.regions.tasks.rules, c.now_ms)

@@ -11,17 +11,18 @@ from msgspec.structs import replace
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.inputs import Count, HasTaskAndCommit, Inputs, OptionalText, Word
 from swoosh.regions.board.fields import check_commit_hashes
+from swoosh.regions.board.holding import build_approvals
 from swoosh.regions.board.tasks import change_task_state, get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.state import BoardTask, Check, PullState
 
 
 @guard
 def task_accepted(c: Context[HasTaskAndCommit]) -> Verdict:
-    """Reads the task; refuses unless it is accepted, and the step is about its accepted commit."""
+    """Reads the task; refuses unless the step is about its accepted commit, which may have been held since."""
     name, task = c.inputs.task, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return refuse_unknown_task(name)
-    if task.state != "ACCEPTED":
+    if task.state != "ACCEPTED" and not task.is_held_after_acceptance:
         return refused(f"task {name} is {task.state}; only accepted work is merged")
     if task.commit != c.inputs.commit:
         return refused(f"the accepted commit of task {name} is {task.commit or 'none'}, not {c.inputs.commit}")
@@ -81,10 +82,11 @@ def check_passed(c: Context[CheckedMerge]) -> Verdict:
 
 
 @effect
-def record_merge_v2(c: Context[CheckedMerge]) -> Mapping[str, Any]:
+def record_merge_v3(c: Context[CheckedMerge]) -> Mapping[str, Any]:
     """Mark the task as merged, and record the commit of the target branch that contains its work.
 
-    Of the task's checks, keep only the check that the step names.
+    Of the task's checks, keep only the check that the step names. A merge has happened whatever the rules say by now,
+    so an approval that it lacks is only recorded.
 
     If the step names the task's open pull request, mark that pull request as merged too.
     """
@@ -92,6 +94,8 @@ def record_merge_v2(c: Context[CheckedMerge]) -> Mapping[str, Any]:
     merged = replace(
         change_task_state(task, "MERGED", c.now_ms),
         merged=sent.merged,
+        accepted_commit=UNSET,
+        unapproved=build_approvals(c).explain_missing_approval(task, c.regions.tasks.rules) or UNSET,
         checks=_find_passed_check(task, sent.check) or UNSET,
         check_failure=UNSET,
         conflicts=UNSET,

@@ -18,6 +18,7 @@ from swoosh.guards import signed_by_operator
 from swoosh.inputs import HasTaskAndCommit, Inputs, Text, Word, check_member
 from swoosh.regions.board import attempts, forge_events, stopping, usage, verdicts
 from swoosh.regions.board.fields import Source, check_commit_hashes, check_task_ids
+from swoosh.regions.board.holding import build_approvals
 from swoosh.regions.board.tasks import (
     append_reopen_reason,
     change_task_state,
@@ -340,7 +341,7 @@ def _mark_task_stuck_after_pull_ended(c: Context[PullRequestClosure], pull_state
 
 
 @effect
-def record_forge_merge(c: Context[PullRequestMerge]) -> Mapping[str, Any]:
+def record_forge_merge_v2(c: Context[PullRequestMerge]) -> Mapping[str, Any]:
     """Mark the task as merged, with the submission that its pull request contained.
 
     End the task's running attempt, if there is one.
@@ -350,6 +351,8 @@ def record_forge_merge(c: Context[PullRequestMerge]) -> Mapping[str, Any]:
     merged = replace(
         change_task_state(task, "MERGED", c.now_ms),
         merged=sent.merged,
+        accepted_commit=UNSET,
+        unapproved=build_approvals(c).explain_missing_approval(task, c.regions.tasks.rules) or UNSET,
         commit=pull.commit,
         pull_request=pull,
         expires_ms=0,
@@ -360,7 +363,7 @@ def record_forge_merge(c: Context[PullRequestMerge]) -> Mapping[str, Any]:
         conflicts=UNSET,
     )
     if task.commit != pull.commit:  # the verdicts and the signature belong to a later submission
-        merged = replace(merged, verdicts={}, signature=UNSET)
+        merged = replace(merged, verdicts={}, signature=UNSET, unapproved=UNSET)
     return {"tasks": attempts.store_task_and_interrupt_attempt(c, merged, f"pull request {sent.number} was merged")}
 
 

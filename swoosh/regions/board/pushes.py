@@ -90,14 +90,14 @@ def push_permitted(c: Context[PushedCommit | FailedPush]) -> Verdict:
 
 
 @effect
-def allow_push(c: Context[UnpushedCommit]) -> Mapping[str, Any]:
+def allow_push_v2(c: Context[UnpushedCommit]) -> Mapping[str, Any]:
     """Record that the withheld submission may be pushed to the shared remote.
 
     The submission still needs to be approved.
     """
     task = get_proposal_task(c)
     assert task.unpushed, "push_awaited has seen it"
-    allowed = replace(task.unpushed, allowed=True, since_ms=c.now_ms)
+    allowed = replace(task.unpushed, allowed=True, allowed_by=c.principal, since_ms=c.now_ms)
     return {"tasks": store_proposal_task(c, replace(task, unpushed=allowed))}
 
 

@@ -7,7 +7,8 @@
     unavailable   OPEN                                              no
     interrupted   OPEN                                              only if its lease is lost again and again
 
-The outcomes that do not count as a failure are limited too; see retries.py.
+The outcomes that do not count as a failure are limited too; see retries.py. While the project is on hold, an agent can
+neither renew its claim nor submit, so an attempt that ends then uses up nothing.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ from swoosh.regions.board.tasks import (
     reopen,
     replace_tasks,
 )
-from swoosh.state import Attempt, AttemptCause, Wait
+from swoosh.state import Attempt, AttemptCause, Wait, derive_control_flags
 
 FREE_LOST_LEASES_MAX = 2
 """Limits how many attempts in a row may lose their lease before a further loss counts as a failed attempt.
@@ -114,7 +115,7 @@ def task_returnable(c: Context[HasTask]) -> Verdict:
 
 
 @effect
-def return_task_v3(c: Context[AttemptEnd]) -> Mapping[str, Any]:
+def return_task_v4(c: Context[AttemptEnd]) -> Mapping[str, Any]:
     """Record the attempt, and open the task again. It waits for a person instead if its agent has asked a question, or
     if its tries, its budget or its free retries are used up."""
     task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules
@@ -137,7 +138,8 @@ def return_task_v3(c: Context[AttemptEnd]) -> Mapping[str, Any]:
     board = attempts.record_ended_attempt(c, returned, attempt, sent.attempt)
 
     is_reported = sent.outcome and c.principal == task.owner  # a plain return may be repeated at will
-    if not is_failure and (cause == AttemptCause.LEASE or (is_reported and cause not in _BOARD_WIDE_CAUSES)):
+    is_counted = cause == AttemptCause.LEASE or (is_reported and cause not in _BOARD_WIDE_CAUSES)
+    if is_counted and not is_failure and not _is_project_on_hold(c):
         board = replace_tasks(board, [(sent.task, retries.count_free_retry(board.entries[sent.task], sent.reason))])
     return {"tasks": board}
 
@@ -152,7 +154,13 @@ def _decide_attempt_outcome_and_cause(c: Context[AttemptEnd]) -> tuple[str, str]
     if not is_owner and not signed_by_operator(c):
         return "interrupted", "lease"
     outcome = sent.outcome or ("failed" if sent.failed else "interrupted")
+    if outcome in ("failed", "interrupted") and _is_project_on_hold(c):
+        return "interrupted", "pause"
     return outcome, sent.cause or ("stopped" if outcome == "interrupted" and not is_owner else "")
+
+
+def _is_project_on_hold(c: Context[object]) -> bool:
+    return c.regions.policy.quarantined or derive_control_flags(c.regions)["Paused"]
 
 
 def _count_leases_lost_in_a_row(records: tuple[Attempt, ...]) -> int:

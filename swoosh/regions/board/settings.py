@@ -17,33 +17,30 @@ from swoosh.state import TaskRules, Tasks
 
 
 @inputs
-class BoardRules(Inputs, frozen=True):
+class BoardSettings(Inputs, frozen=True):
     """Sets the board's branches, its check, and how many approvals and tries a task has.
 
-    A field that is left out is reset to its default. To keep a value, copy it from ``Tasks.Rules``.
+    A field that is left out stays as it is.
     """
 
-    base: Branch = ""
+    base: Branch | UnsetType = UNSET
     """The name of the branch on which you want agents to begin, such as ``main``. Empty means not set."""
-    target: Branch = ""
+    target: Branch | UnsetType = UNSET
     """The name of the branch into which you want accepted work merged. Empty means ``swoosh/merged``."""
-    check: OptionalText = ""
+    check: OptionalText | UnsetType = UNSET
     """A shell command of your choice that must succeed before work is merged. Empty checks nothing."""
-    approvals: Annotated[int, Meta(ge=0, le=64)] = 1
+    approvals: Annotated[int, Meta(ge=0, le=64)] | UnsetType = UNSET
     """How many approvals by agents you require for a submission; one by an operator is always enough. With 0, a board
     without a council accepts work at once, unless it has ``holds``."""
-    tries: Annotated[int, Meta(ge=1, le=1_000)] = 3
+    tries: Annotated[int, Meta(ge=1, le=1_000)] | UnsetType = UNSET
     """The retry limit that you choose: after this many failed attempts, a task waits for a person."""
 
 
 @effect
-def set_task_rules_v2(c: Context[BoardRules]) -> Mapping[str, Any]:
-    """Replace the board's base branch, target branch, check, approvals and tries, and keep its other rules.
-
-    Tasks keep the verdicts that they have.
-    """
-    board = c.regions.tasks
-    return {"tasks": _replace_rules(board, replace(board.rules, **asdict(c.inputs)))}
+def set_task_rules_v3(c: Context[BoardSettings]) -> Mapping[str, Any]:
+    """Change the board's rules that the inputs name. Tasks keep the verdicts that they have."""
+    board, changes = c.regions.tasks, {name: value for name, value in asdict(c.inputs).items() if value is not UNSET}
+    return {"tasks": _replace_rules(board, replace(board.rules, **changes))}
 
 
 @inputs

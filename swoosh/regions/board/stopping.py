@@ -26,7 +26,7 @@ class PauseRequest(Inputs, frozen=True):
     """Asks for a pause of all agents."""
 
     now: bool = False
-    """Whether you want running attempts to stop too. Otherwise they are allowed to finish."""
+    """Whether you want running attempts to stop too. Otherwise they may finish, unless an earlier pause stops them."""
 
 
 @guard
@@ -38,10 +38,11 @@ def agents_unpaused(c: Context[object]) -> Verdict:
 
 
 @effect
-def pause_agents(c: Context[PauseRequest]) -> Mapping[str, Any]:
+def pause_agents_v2(c: Context[PauseRequest]) -> Mapping[str, Any]:
     """Record that the agents are paused."""
     board = c.regions.tasks
-    return {"tasks": replace(board, rules=replace(board.rules, paused=AgentPause(c.now_ms, c.inputs.now)))}
+    now = c.inputs.now or bool(board.rules.paused and board.rules.paused.now)
+    return {"tasks": replace(board, rules=replace(board.rules, paused=AgentPause(c.now_ms, now)))}
 
 
 @effect

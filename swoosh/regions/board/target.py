@@ -131,7 +131,7 @@ def _may_work_be_on_target_branch(task: BoardTask) -> bool:
     That includes an accepted task, because a merger moves the branch before it reports the merge. A reset must reopen
     such a task too, so that the merger's late report is refused.
     """
-    return task.state == "MERGED" or (task.state == "ACCEPTED" and bool(task.commit))
+    return task.state == "MERGED" or task.is_held_after_acceptance or (task.state == "ACCEPTED" and bool(task.commit))
 
 
 def reopen_or_drop_lost_task(c: Context[object], task: BoardTask, reason: str, *, drop: bool) -> BoardTask:

@@ -53,7 +53,7 @@ class AttemptCause(StrEnum):
     BUDGET = "budget"
     """The budget of the task or of the day ran out."""
     PAUSE = "pause"
-    """A person paused all agents."""
+    """A person paused all agents, or the project is on hold."""
 
 
 class WaitCause(StrEnum):

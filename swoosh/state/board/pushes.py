@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from enum import StrEnum
 
+import msgspec
+
 from swoosh.state.base import StateValue
 
 
@@ -29,3 +31,5 @@ class Unpushed(StateValue, frozen=True):
     """When the wait began, in ms since 1970. It begins anew when the push is allowed, or the cause changes."""
     allowed: bool = False
     """True if an operator has allowed the push with TASK_PUSH_ALLOWED. That does not approve the work."""
+    allowed_by: str | msgspec.UnsetType = msgspec.UNSET
+    """That operator's principal, since statechart 10. The permission counts only while they are an operator."""

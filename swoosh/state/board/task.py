@@ -44,7 +44,7 @@ class TaskState(StrEnum):
 class BoardTask(StateValue, frozen=True):
     """Holds one task on the board of a project.
 
-    The optional fields were added in statecharts 5 to 7, and are missing while they have no value. The submission's
+    The optional fields were added in statecharts 5 to 10, and are missing while they have no value. The submission's
     commit, verdicts, checks, findings and runs stay until the next submission, also if the task is opened again.
     """
 
@@ -88,8 +88,8 @@ class BoardTask(StateValue, frozen=True):
     verdicts: dict[str, Verdict] = {}
     """The verdicts of TASK_JUDGED on the latest submission, by the reviewer's principal."""
     merged: str = ""
-    """The full hash of the commit that has merged the work, or empty. After a rebuild it is the new merge. It may
-    remain when the task is reopened, so check ``State``."""
+    """The full hash of the commit that has merged the work, or empty. After a rebuild it is the new merge. It
+    remains when the task is reopened, unless the target branch has lost the work, so check ``State``."""
     delay: str = ""
     """Why accepted work is not merged yet, from TASK_DELAYED. Empty if nothing delays it."""
     claims: int = 0
@@ -195,6 +195,15 @@ class BoardTask(StateValue, frozen=True):
     commits, is finished, and cannot be reopened."""
     submitted_as: str | msgspec.UnsetType = msgspec.UNSET
     """The role of the member who made the submission, in a council on the board."""
+    accepted_commit: str | msgspec.UnsetType = msgspec.UNSET
+    """The commit that was accepted until TASK_HELD. Git may have merged it already, so TASK_MERGED still takes it."""
+    unapproved: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    """Why the work in ``Merged`` still needed an approval when its merge was recorded. Missing if it needed none."""
+
+    @property
+    def is_held_after_acceptance(self) -> bool:
+        """Return whether the submission was accepted, and awaits verdicts again."""
+        return self.state == "DONE" and self.accepted_commit == self.commit
 
     @property
     def brief(self) -> Brief | None:

@@ -32,6 +32,7 @@ _VERB_BY_TRANSITION = {
     "TASK_SENT_BACK": "failed the tests before review, and continues with",
     "TASK_DONE": "submitted",
     "TASK_DONE_LATE": "submitted",
+    "TASK_HELD": "asked for another approval of",
     "TASK_PUSH_ALLOWED": "allowed the push of",
     "TASK_PUSHED": "pushed",
     "TASK_PUSH_FAILED": "could not push",
