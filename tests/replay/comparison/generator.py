@@ -77,7 +77,7 @@ _SUBJECTS = (
     "RESULTS_REMOVED RETENTION_SET TIME_GAPS_ACCEPTED EXECUTION_TASK_COMPLETED EXECUTION_NEXT_WINDOW",
     _CYCLE_STEPS,
     f"{_CYCLE_STEPS} TASK_RETURNED COUNCIL_SEAT_CLAIMED COUNCIL_MEMBER_EJECTED CYCLE_INTERRUPTED",
-    f"{_CYCLE_STEPS} BRIEF_ADDED BRIEF_REVISED BRIEF_PLANNED BRIEF_VERIFIED TASK_DROPPED",
+    f"{_CYCLE_STEPS} BRIEF_ADDED BRIEF_REVISED BRIEF_PLANNED BRIEF_VERIFIED BRIEF_CRITERION_UNMET TASK_DROPPED",
     "POLICY_FINDINGS_ADDED POLICY_FINDINGS_APPROVED POLICY_QUARANTINE_RELEASED INGESTION_REJECTED",
 )
 """What a log favours: a random part of the transitions of some regions, or certain transitions."""
@@ -125,6 +125,8 @@ def _suits(transition: str, task: BoardTask, tasks: Mapping[str, BoardTask]) -> 
             return task.state == "OPEN" and not task.waits_for(tasks)
         case "BRIEF_REVISED":
             return bool(task.brief)
+        case "BRIEF_CRITERION_UNMET":
+            return bool(task.brief and task.brief.results)
         case "BRIEF_PLANNED":
             return task.state == "CLAIMED" and bool(task.brief)
         case "BRIEF_VERIFIED":

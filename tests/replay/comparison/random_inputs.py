@@ -376,6 +376,8 @@ class RandomInputs:
                 result = {"verdict": rng.choice(tuple(state.CriterionVerdict)), "evidence": "one"}
                 results = [{"id": each.id, **result} for each in goal.brief.criteria]
                 return {"revision": goal.brief.revision, "results": results, "missed": []}
+            case "BRIEF_CRITERION_UNMET":
+                return {"criterion": "c1"}
             case "SETTING_SET" | "FLAG_SET" as step:
                 name, value = rng.choice(_SETTINGS if step == "SETTING_SET" else _FLAGS)
                 return {"name": name, "value": value}
