@@ -4,8 +4,8 @@ import pytest
 
 from chaos.workload.solo import the_chart
 from tests.helpers.charts import released_chart
-from tests.properties.restriction_cases import build_cases, build_world
-from tests.properties.restriction_search import read_table, search
+from tests.properties.restriction_cases import add, build_cases, build_world
+from tests.properties.restriction_search import move, read_table, search
 
 NEEDS_A_RUNNING_COUNCIL = {"BRIEF_CRITERION_UNMET"}
 """Lists the ways in the table that no case can reach."""
@@ -58,3 +58,11 @@ def test_a_restriction_is_lifted_exactly_as_the_table_says(restriction, length):
 def test_the_search_finds_the_faults_of_statechart_9(name, transition):
     found = iter_ways_found(released_chart(9), name, 2)
     assert any(path[-1].transition == transition and not is_listed for path, is_listed in found)
+
+
+def test_the_plan_for_an_outsiders_goal_from_before_the_upgrade_needs_a_person():
+    goal = add(outside=True, goal=True, auto_accept=True)
+    world = build_world(released_chart(9)).after(goal, move("TASK_CLAIMED", "agent"))
+    plan = move("TASK_DONE", "agent", evidence="plan:1", proposal=[{"id": "lexer", "title": "Lexer"}])
+    assert world.after(plan).task.state == "ACCEPTED"
+    assert world._replace(chart=the_chart()).after(plan).task.state == "DONE"

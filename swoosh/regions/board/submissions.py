@@ -175,7 +175,9 @@ def finish_task_with_evidence_v2(c: Context[SubmissionWithEvidence]) -> Mapping[
     """
     task, sent = get_proposal_task(c), c.inputs
     plan = goals.convert_to_proposed_tasks(sent.proposal)
-    holds = (PLAN_HOLD_REASON, *sent.holds) if plan and task.goal and not task.goal.auto_accept else sent.holds
+    # Earlier statecharts could add an outsider's goal with auto_accept.
+    needs_person = task.goal and (not task.goal.auto_accept or (task.outside and c.chart_version >= 10))
+    holds = (PLAN_HOLD_REASON, *sent.holds) if plan and needs_person else sent.holds
     is_accepted = not holds and (plan or not (c.regions.tasks.rules.approvals or c.regions.council.board))
     submitted = replace(
         _replace_submitted_work(change_task_state(task, "ACCEPTED" if is_accepted else "DONE", c.now_ms), sent),
