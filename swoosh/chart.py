@@ -235,7 +235,11 @@ def load_chart(text: str) -> Chart:
     Raises:
         ChartError: the chart is invalid. The message lists every error in its structure or meaning.
     """
-    document = parse_strict_yaml(text, "statechart")
+    return build_chart(parse_strict_yaml(text, "statechart"))
+
+
+def build_chart(document: object) -> Chart:
+    """Build a chart from a parsed document, or raise ChartError as ``load_chart`` does."""
     if not isinstance(document, dict) or set(document) != _TOP_LEVEL_KEYS:
         raise ChartError(f"statechart needs exactly {sorted(_TOP_LEVEL_KEYS)} at the top")
     try:
@@ -329,8 +333,7 @@ def _describe_yaml_error(text: str, error: yaml.YAMLError) -> str:
 class _StrictYamlLoader(yaml.CSafeLoader):
     """Loads YAML and refuses duplicate keys.
 
-    It uses libyaml's parser, which is ten times as fast as the Python parser, because every start of SWOOSH must parse
-    the statecharts.
+    It uses libyaml's parser, which is ten times as fast as the Python parser.
     """
 
     def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:
