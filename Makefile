@@ -20,8 +20,9 @@ unexport PYTHONDONTWRITEBYTECODE
 # Each suite remembers its own failures, and FAILED=1 repeats only those.
 PYTEST = $(BIN)/python -m pytest --continue-on-collection-errors -o cache_dir=.pytest_cache/$@ \
   $(if $(FAILED),--last-failed,--cache-clear) $(if $(FAIL_ON_SKIP),--fail-on-skip)
-# Slow tests often wait, so there are more workers than cores. The tests of a file share a worker, and so their nodes.
+# Tests often wait, so there are more workers than cores. The tests of a file share a worker, and so their nodes.
 USUAL_WORKERS = 3
+SPLIT_FILES = -n $(or $(WORKERS),$(USUAL_WORKERS)) -p tests.helpers.split_files --dist each --max-worker-restart 0
 SLOW_TESTS = $(PYTEST) -n $(or $(WORKERS),$(USUAL_WORKERS)) --dist loadfile --ignore tests/real_agents
 
 TRACKED_FILES := git -c core.quotePath=false ls-files --deduplicate --error-unmatch .
@@ -49,8 +50,8 @@ demo: $(STAMP) ## Let a council of scripted agents turn a design brief into merg
 	@$(BIN)/swoosh dev --demo $(OPTIONS)
 
 .PHONY: test
-test: $(STAMP) ## Run the fast tests; five to nine minutes on two cores (FAILED=1 repeats those that failed; TESTS=)
-	@$(PYTEST) -n 2 $(TESTS)
+test: $(STAMP) ## Run the fast tests; about two minutes on two cores (FAILED=1 repeats those that failed; TESTS=)
+	@$(PYTEST) -q $(if $(FAILED)$(TESTS),-n 2 $(TESTS),$(SPLIT_FILES))
 
 .PHONY: format
 format: $(STAMP) ## Format the code as `make check` requires
