@@ -30,7 +30,7 @@ class Repository:
     def git(self, *arguments: str, data: bytes | None = None) -> str:
         dates = {f"GIT_{who}_DATE": "2026-01-01T00:00:00Z" for who in ("AUTHOR", "COMMITTER")}
         done = subprocess.run(
-            ["git", *PERSON, *arguments],
+            ["git", *PERSON, "-c", "maintenance.auto=false", *arguments],
             cwd=self.path,
             input=data or b"",
             env={"PATH": os.environ["PATH"], "HOME": str(self.path), **dates},

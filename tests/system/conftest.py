@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Protocol, TypeVar, cast, overload
@@ -18,6 +19,7 @@ from chaos.live import BackgroundProgram, LiveCluster
 from cluster.chaos.programs import SWOOSH_COMMAND
 from cluster.runtime.children import PACKAGE_ROOT
 from swoosh.client import Accepted
+from tests.helpers.forked_commands import ForkServers
 
 Found = Callable[..., LiveCluster]
 
@@ -43,6 +45,20 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         for name, value in getattr(item, "funcargs", {}).items():
             if isinstance(value, LiveCluster):
                 report.sections.append((f"logs of the nodes of {name!r}", value.format_log_tails()))
+
+
+@pytest.fixture(scope="session")
+def fork_servers():
+    with ForkServers() as servers:
+        yield servers
+
+
+@pytest.fixture(autouse=True, scope="module")
+def fork_commands(request, fork_servers):
+    with pytest.MonkeyPatch.context() as patch:
+        if sys.platform == "linux" and not request.node.get_closest_marker("fresh_processes"):
+            fork_servers.install(patch)
+        yield
 
 
 @pytest.fixture(autouse=True)
