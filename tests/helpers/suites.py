@@ -5,8 +5,10 @@ The fast suite sees only the programs that every machine has, so that it cannot 
 
 import os
 import re
+import shlex
 import shutil
 import sys
+import tempfile
 from functools import cache
 from pathlib import Path
 
@@ -39,6 +41,10 @@ def pytest_configure(config):
         os.environ["PATH"] = str(link_basic_programs(Path.home() / ".basic-programs"))
     else:
         os.environ["PATH"] += os.pathsep + str(TEST_TOOLS / "go" / "bin")
+        # These tests write paths into the settings of servers such as HAProxy, and some servers run as other users.
+        os.umask(0o022)
+        if shlex.quote(tempfile.gettempdir()) != tempfile.gettempdir():
+            os.environ["TMPDIR"] = tempfile.tempdir = "/tmp"
 
 
 def link_basic_programs(folder):
