@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.helpers.needs import needs_linux
 
 STEPS = Path(__file__).parents[1] / ".ci" / "steps.py"
@@ -24,6 +26,7 @@ def table(done):
     return [line.split() for line in done.stdout.partition("STEP\n")[2].partition("\n\n")[0].splitlines()]
 
 
+@pytest.mark.slow
 def test_all_failures_are_reported_and_only_they_are_repeated(tmp_path):
     (tmp_path / "a.fails").touch()
     (tmp_path / "b.fails").touch()
@@ -37,6 +40,7 @@ def test_all_failures_are_reported_and_only_they_are_repeated(tmp_path):
         assert (done.returncode, ran) == expected
 
 
+@pytest.mark.slow
 def test_without_the_option_everything_runs_whatever_happened_before(tmp_path):
     (tmp_path / "a.fails").touch()
     assert run(tmp_path, "--failed", A, B)[1] == ["a", "b"]
@@ -52,6 +56,7 @@ def test_a_killed_run_continues_with_whole_steps(tmp_path):
     assert run(tmp_path, "--failed", *steps)[1] == ["b", "c"]
 
 
+@pytest.mark.slow
 @needs_linux
 def test_the_cpu_time_of_a_detached_process_is_counted(tmp_path):
     (tmp_path / "busy.py").write_text("import time\nwhile time.process_time() < 0.6: pass\n")

@@ -12,6 +12,8 @@ import pytest
 
 from tests.helpers.source_tree import ROOT
 
+pytestmark = pytest.mark.slow
+
 PYTHON = """#!/bin/sh
 case $3 in
   venv) mkdir -p .venv/bin && ln -s "$0" .venv/bin/python ;;

@@ -9,9 +9,12 @@ import tomllib
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import pytest
+
 ROOT = Path(__file__).resolve().parent.parent
 
 
+@pytest.mark.slow
 def test_the_lock_names_public_sources_only() -> None:
     """A mirror or a local folder in the lock would make it work on one machine and nowhere else."""
     text = (ROOT / "uv.lock").read_text(encoding="utf-8")
@@ -29,6 +32,7 @@ def _is_public(host: str) -> bool:
     return len(labels) > 1 and labels[-1] in {"com", "io", "net", "org"}
 
 
+@pytest.mark.slow
 def test_every_package_in_the_lock_carries_its_hashes() -> None:
     packages = tomllib.loads((ROOT / "uv.lock").read_text(encoding="utf-8"))["package"]
     files = [file for package in packages for file in [*package.get("wheels", []), package.get("sdist", {"hash": "-"})]]

@@ -65,6 +65,7 @@ async def moved(home):
     return await find_repository_home(home.top.rename(home.top.with_name("moved")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["plain", "of version 0.7", "no cache", "original moved"])
 async def test_a_copy_gets_other_ports_although_the_original_is_stopped(home, case):
     start(home)
@@ -81,6 +82,7 @@ async def test_a_copy_gets_other_ports_although_the_original_is_stopped(home, ca
     assert (port(home), port(copy)) == (8101, 8111) and load_or_create_token(home) != load_or_create_token(copy)
 
 
+@pytest.mark.slow
 async def test_a_moved_folder_keeps_its_ports_from_later_repositories(home, tmp_path):
     start(home)
     home = await moved(home)
@@ -96,6 +98,7 @@ async def test_a_backup_that_is_restored_in_place_is_the_original(home):
     assert not start(home) and port(home) == 8101 and find_original_repository(damaged) == home.git_folder
 
 
+@pytest.mark.slow
 async def test_a_linked_worktree_and_a_symbolic_link_are_no_copies(repository, home, tmp_path):
     start(home)
     repository.commit({"readme": "hello"})
@@ -106,6 +109,7 @@ async def test_a_linked_worktree_and_a_symbolic_link_are_no_copies(repository, h
     assert not start(elsewhere) and not start(await find_repository_home(home.top)) and port(home) == 8101
 
 
+@pytest.mark.slow
 async def test_three_nodes_get_other_ports_and_keep_the_users_settings(home):
     start(home, nodes=3, port=9001)
     file = home.nodes_folder / "node-2" / "swoosh.toml"
@@ -135,6 +139,7 @@ async def test_an_address_in_another_form_is_not_silently_kept(home):
         start(home, port=9001)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("used", [8101, 8201])
 async def test_a_port_that_is_taken_is_left_unless_the_user_names_it(home, taken, used):
     start(home)
@@ -170,6 +175,7 @@ async def test_a_client_reaches_only_nodes_that_run_in_this_folder_and_follows_t
                     await hasty.health()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_identity", [True, False])
 async def test_a_copy_of_a_joined_clone_is_refused_until_the_original_is_gone(home, monkeypatch, has_identity):
     home.store_cluster_membership(ELSEWHERE, Key.generate())
@@ -198,6 +204,7 @@ async def test_a_joined_clone_that_is_moved_keeps_its_plans_and_is_no_copy_of_an
     assert (await GitPlanFiles.from_home(home)).place == place != (await GitPlanFiles.from_home(second)).place
 
 
+@pytest.mark.slow
 async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, home, tmp_path):
     desk, key = Desk(), Key(KEYS["operator"].private)
     desk.begins("atlas", repository="https://git.example/atlas")

@@ -169,6 +169,7 @@ async def test_what_a_command_leaves_running_in_its_folder_ends_with_it(tmp_path
     os.kill(int(daemon.read_text()), signal.SIGKILL)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_holes", [True, False])
 @pytest.mark.parametrize("flood", ["yes 'a line of a flood'", "cat /dev/zero"])
 async def test_a_flood_keeps_its_beginning_and_its_end(sh, small, monkeypatch, flood, has_holes):

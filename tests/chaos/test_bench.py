@@ -143,6 +143,7 @@ async def test_a_refusal_ends_no_pause_and_a_lost_race_completes_nothing(monkeyp
     assert (seen.rate, seen.refused, seen.pause_ms) == (2 / 5, 2, 3_000)
 
 
+@pytest.mark.slow
 async def test_a_long_load_gives_the_garbage_collector_no_more_work(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its pauses would grow with the run, and count as those of the nodes."""
     sent, references = 0, []
@@ -250,6 +251,7 @@ async def test_a_connection_is_opened_anew_only_if_an_answer_said_that_it_ends()
             await connection.ask("GET", "/polite")
 
 
+@pytest.mark.slow
 def test_the_time_of_child_processes_is_charged_as_background() -> None:
     before = cpu([os.getpid()])
     subprocess.run([sys.executable, "-c", "sum(range(5_000_000))"], check=True)
@@ -359,6 +361,7 @@ def test_the_service_behind_restate_takes_the_steps_of_an_agent_in_their_order_a
     assert changed(state, "POLICY_UPDATED", POLICY | {"policy": "elsewhere"}) is None
 
 
+@pytest.mark.slow
 def test_the_core_accepts_what_it_is_measured_with(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(core, "ROUNDS", 1)
     monkeypatch.setattr(core, "process_time", iter(range(1_000)).__next__)  # the real one may stand still for so little

@@ -14,6 +14,7 @@ TIMES = 300
 SLOW = {"chart": 5, "backup": 20}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PARSERS)
 def test_damaged_input_is_refused_in_words(name: str) -> None:
     parser, chance = PARSERS[name], random.Random(name)
@@ -22,6 +23,7 @@ def test_damaged_input_is_refused_in_words(name: str) -> None:
         assert fault(parser, data) is None, data[:500]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PARSERS)
 def test_foreign_bytes_and_deep_nesting_are_refused_in_words(name: str) -> None:
     for example in PARSERS[name].examples():

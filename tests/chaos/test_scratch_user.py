@@ -19,6 +19,7 @@ print(json.dumps([dict(os.environ), subprocess.getoutput("git config --list; cat
 """
 
 
+@pytest.mark.slow
 def test_only_the_settings_for_installing_packages_are_left(tmp_path):
     (tmp_path / ".config/swoosh").mkdir(parents=True)
     (tmp_path / ".config/swoosh/@dev.toml").write_text("belongs-to-ada")

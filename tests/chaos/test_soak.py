@@ -178,6 +178,7 @@ def test_the_deck_has_every_fault_of_the_plans() -> None:
             assert other is None or other.do is not FaultKind.KILL, "more than the group can bear"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("hours", "times"), [(1, 1), (2, 3), (10, 15)])
 async def test_everything_happens_once_in_forty_minutes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, hours: float, times: int
@@ -317,6 +318,7 @@ async def test_a_soak_tells_in_one_line_how_it_goes_and_at_once_what_went_wrong(
     assert [said.wrong for said in log] == [False, False, True, True]
 
 
+@pytest.mark.slow
 async def test_the_collector_skips_what_a_soak_keeps_and_its_own_pause_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     kept, now = step(1.0), 0.0
     walked: list[bool] = []

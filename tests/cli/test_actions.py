@@ -246,6 +246,7 @@ def test_every_action_of_the_page_has_a_case():
     assert {case.page[0] for case in CASES} == set(ACTIONS_BY_NAME) - for_councils
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("case", "way"),
     [pytest.param(case, way, id=f"{case.page[0]}-{way}") for case in CASES for way in WAYS if getattr(case, way)],
@@ -299,6 +300,7 @@ def states(project):
     return " ".join(project.state.entries[name].state for name in (TASK, "user", "docs", "free"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["page", "option", "question", "review"])
 @pytest.mark.parametrize(
     ("wish", "after"), [("continue", "OPEN OPEN"), ("stop", "STUCK OPEN"), ("drop", "DROPPED DROPPED")]
@@ -314,6 +316,7 @@ async def test_the_person_decides_about_the_tasks_after_a_dropped_one(chain, way
     assert states(chain) == f"DROPPED {after} OPEN" and ": user" in told
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("way", "words"), [("command", ("task", "drop", TASK)), ("issue", ("close",))])
 async def test_where_nobody_can_be_asked_they_are_named_and_go_on(chain, way, words):
     assert "go on without that work: user, docs." in await getattr(chain, way)(*words)
@@ -321,6 +324,7 @@ async def test_where_nobody_can_be_asked_they_are_named_and_go_on(chain, way, wo
     assert way != "issue" or "work: user." in chain.forge.comments(1)[0][1]
 
 
+@pytest.mark.slow
 async def test_going_back_or_a_refusal_drops_nothing(chain):
     chain.in_terminal()
     assert (await typed("task", "drop", TASK, input="b\n")).exit_code == 1
@@ -344,6 +348,7 @@ async def test_an_interrupted_drop_frees_no_task_and_can_be_repeated(chain, monk
     assert states(chain) == "DROPPED DROPPED DROPPED OPEN"
 
 
+@pytest.mark.slow
 async def test_an_acceptance_command_is_given_changed_and_removed(project):
     await project.command("task", "add", "Export", "--id", TASK, "--acceptance", "make export")
     assert "Acceptance command: make export" in (await typed("task", "show", TASK)).stdout
@@ -362,6 +367,7 @@ async def test_a_planners_command_counts_only_if_the_user_was_shown_it(project, 
     assert (cart.acceptance == "make a", cart.proposed_acceptance == "make a") == (is_seen, not is_seen)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", [("plan", TASK, "--yes"), ("task", "approve", TASK)])
 async def test_an_approval_that_leaves_out_proposed_commands_says_so(project, words):
     project.add(TASK, goal=True)

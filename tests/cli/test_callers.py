@@ -117,6 +117,7 @@ async def test_a_typed_endpoint_gets_nothing_of_the_repository_s_cluster(
     assert "does not know the token" in (await locked.run("state")).stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["state", "log", "health", "quarantine show", "chart --live --format dot"])
 async def test_an_unknown_project_is_named(operator: Operator, command: str) -> None:
     done = await operator.run(*command.split(), "--project", "nope")

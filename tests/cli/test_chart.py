@@ -42,6 +42,7 @@ def test_svg_is_written_to_a_file(tmp_path: Path) -> None:
     assert "EXECUTION" in target.read_text(encoding="utf-8")
 
 
+@pytest.mark.slow
 def test_a_live_picture_needs_a_cluster(unused_tcp_port: int) -> None:
     done = swoosh("chart", "--live", "--endpoint", f"http://127.0.0.1:{unused_tcp_port}")
     assert done.exit_code == UNKNOWN_OUTCOME_EXIT_CODE

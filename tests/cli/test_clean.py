@@ -59,6 +59,7 @@ def files(user):
     return set(user.sh("cd .git/swoosh; find . -type f -size +0 | cut -c3-").split())
 
 
+@pytest.mark.slow
 async def test_only_merged_work_goes_unless_more_is_asked_for(user):
     user.sh(WORK)
     before = refs(user), files(user)
@@ -80,6 +81,7 @@ async def test_only_merged_work_goes_unless_more_is_asked_for(user):
     assert refs(user) == LEXER
 
 
+@pytest.mark.slow
 async def test_work_that_is_only_in_earlier_commits_is_unmerged(user):
     user.sh(WORK)
     user.sh("echo notes > new; git stash -qu; git branch swoosh/kept/parser/new stash")
@@ -92,6 +94,7 @@ async def test_work_that_is_only_in_earlier_commits_is_unmerged(user):
     assert "refs/swoosh/saved/parser/snapshot" not in refs(user)
 
 
+@pytest.mark.slow
 async def test_what_a_reset_has_discarded_is_not_merged(user):
     user.sh(WORK + "git branch -m swoosh/merged swoosh/discarded/0123")
     before = refs(user)
@@ -99,6 +102,7 @@ async def test_what_a_reset_has_discarded_is_not_merged(user):
     assert refs(user) == before and "logs/parser.1.log" in files(user)
 
 
+@pytest.mark.slow
 async def test_the_board_says_what_is_finished(user, operator):
     user.sh(WORK + "rm -r cluster")
     (await user.home()).store_cluster_membership(ClusterMembershipFile((operator.url,), "default"), Key.generate())
@@ -114,6 +118,7 @@ async def test_the_board_says_what_is_finished(user, operator):
     assert refs(user) == before - LEXER
 
 
+@pytest.mark.slow
 async def test_while_up_runs_without_an_answer_no_task_counts_as_finished(user):
     user.sh(WORK)
     before, lock = (refs(user), files(user)), try_lock_file((await user.home()).up_lock_path)
@@ -151,6 +156,7 @@ async def test_a_left_workspace_is_saved_and_a_used_one_stays(user):
     await used.remove()
 
 
+@pytest.mark.slow
 async def test_no_empty_folders_stay(user):
     left, root = await user.open(), (await user.workspaces()).root
     await clean(user.top, "--yes")
@@ -158,6 +164,7 @@ async def test_no_empty_folders_stay(user):
     assert not root.exists()
 
 
+@pytest.mark.slow
 async def test_of_a_repository_that_is_gone_only_workspaces_need_asking(user):
     workspace, home = await user.open(), await user.home()
     workspace.held.close()
@@ -171,6 +178,7 @@ async def test_of_a_repository_that_is_gone_only_workspaces_need_asking(user):
     assert not workspace.folder.exists()
 
 
+@pytest.mark.slow
 async def test_a_clone_goes_once_it_is_long_unused_and_has_nothing_of_its_own(user):
     clones = {
         name: (await open_cached_clone(f"{user.folder}/{name}")).top for name in ("old", "recent", "work", "council")

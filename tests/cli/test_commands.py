@@ -42,6 +42,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
 # --- init -------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_new_cluster_lists_its_nodes_and_their_addresses(made: Path) -> None:
     cluster = json.loads((made / "cluster.json").read_text())
     found = genesis.decode_genesis((made / "genesis.json").read_bytes())
@@ -97,6 +98,7 @@ def test_the_development_license_is_a_fact_signed_by_the_provider(made: Path) ->
     assert (document["kind"], document["subject"]) == ("license", cluster_id)
 
 
+@pytest.mark.slow
 def test_each_new_node_has_a_store_with_only_the_genesis(made: Path) -> None:
     hashes = set()
     for node in ("node-1", "node-2", "node-3"):
@@ -130,6 +132,7 @@ def test_init_overwrites_nothing(made: Path) -> None:
     assert (made / "genesis.json").read_bytes() == before
 
 
+@pytest.mark.slow
 def test_nodes_on_separate_hosts_get_the_addresses_of_the_others(tmp_path: Path) -> None:
     places = [f"swoosh-{number}:8080" for number in (1, 2, 3)]
     done = swoosh("init", tmp_path / "c", *(word for place in places for word in ("--at", place)))
@@ -162,6 +165,7 @@ def test_a_cluster_that_cannot_be_is_not_made(tmp_path: Path, options: tuple[str
     assert not (tmp_path / "c").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("offset", [0, PEER_PORT_OFFSET], ids=["http", "peer"])
 def test_init_warns_of_a_port_that_is_taken(tmp_path: Path, offset: int) -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:
@@ -185,6 +189,7 @@ def test_a_group_of_one_cannot_rejoin_itself(tmp_path: Path) -> None:
     assert not list((tmp_path / "c" / "node-1").glob("*.damaged-*"))
 
 
+@pytest.mark.slow
 def test_rejoin_waits_for_the_second_file_of_a_renewal(tmp_path):
     assert swoosh("init", tmp_path / "c").exit_code == 0
     own, other = (config.load_config(tmp_path / "c" / node / "swoosh.toml", {}) for node in ("node-1", "node-2"))

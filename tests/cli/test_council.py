@@ -140,6 +140,7 @@ async def test_too_few_good_votes_are_not_proposed_and_the_missing_are_named(off
     assert office.council.phase == "ELECT"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("motion", ["eject:lead", "reelect"])
 async def test_a_quorum_can_remove_a_member(office: Office, motion: str) -> None:
     votes = "".join([await office.vote(name) for name in ("ed", "eva")])

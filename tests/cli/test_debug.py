@@ -95,6 +95,7 @@ def test_a_bundle_keeps_what_is_no_password() -> None:
     assert redact_secrets(Scanner(BUILT_IN), line.encode()).decode() == line
 
 
+@pytest.mark.slow
 async def test_a_bundle_says_who_is_in_the_cluster_what_is_set_and_what_was_refused(
     operator: Operator, tmp_path: Path
 ) -> None:

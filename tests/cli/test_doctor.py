@@ -154,6 +154,7 @@ async def test_a_package_that_the_check_may_leave_out_is_a_warning(tmp_path):
     assert "`make test` may leave out the tests in client. " in found.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "file", "text", "level"),
     [

@@ -21,6 +21,7 @@ def test_a_module_that_hides_ours_is_named_and_not_run(name, tmp_path):
     assert str(tmp_path / name) in done.stderr and "Traceback" not in done.stderr
 
 
+@pytest.mark.slow
 def test_a_plain_folder_of_that_name_hides_nothing(tmp_path):
     (tmp_path / "cluster").mkdir()
     assert run_with_path(tmp_path).returncode == 0

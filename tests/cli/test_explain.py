@@ -43,6 +43,7 @@ async def test_a_refusal_shows_the_state_hash(operator: Operator) -> None:
     assert (nowhere["code"], nowhere["against"]) == ("UNKNOWN_PROJECT", state.EMPTY_PROJECT_STATE_HASH)
 
 
+@pytest.mark.slow
 async def test_without_a_name_all_possible_transitions_are_tried(operator: Operator) -> None:
     verdicts = await operator.as_json()
     assert verdicts["CONTROL_PAUSED"]["code"] == "INPUTS_INVALID"

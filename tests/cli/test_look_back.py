@@ -94,6 +94,7 @@ def stores(tmp_path: Path) -> tuple[str, str]:
     return str(tmp_path / "one"), str(tmp_path / "other")
 
 
+@pytest.mark.slow
 async def test_bisect_compares_stores_and_nodes(operator: Operator, stores: tuple[str, str]) -> None:
     async def bisect(*sides: str) -> Result:
         return await typed("bisect", *sides)

@@ -34,6 +34,7 @@ def test_a_check_fails_if_there_is_nothing_to_check(tmp_path: Path, check: str, 
     assert not (tmp_path / "out").exists()
 
 
+@pytest.mark.slow
 def test_two_new_nodes_have_nothing_to_compare(tmp_path: Path) -> None:
     assert swoosh("init", tmp_path / "c", "--nodes", "3").exit_code == 0
     done = swoosh("bisect", tmp_path / "c/node-1", tmp_path / "c/node-2")

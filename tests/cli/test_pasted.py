@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.cli.conftest import Operator, key_file
 from tests.helpers.desk import KEYS
 from tests.helpers.terminal import typed
@@ -32,6 +34,7 @@ async def test_an_address_needs_no_scheme(operator: Operator) -> None:
         assert done.exit_code == 0, done.output
 
 
+@pytest.mark.slow
 async def test_each_project_that_is_listed_can_be_asked_about(operator: Operator) -> None:
     listed = json.loads((await operator.run("projects", "-o", "json")).stdout)
     assert "@cluster" in {row["project"] for row in listed}

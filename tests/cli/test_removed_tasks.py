@@ -20,6 +20,7 @@ def removed(operator, step, home):
     remove_at_desk(operator.desk, "default")
 
 
+@pytest.mark.slow
 async def test_lists_only_count_it_and_show_gives_its_outcome(removed):
     for words in (["tasks"], ["tasks", "--all"]):
         listed = await typed(*words)

@@ -46,6 +46,7 @@ def url(operator):
     return operator.url
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("command", "expected"), [("tasks", "lexer"), ("status", "n1")])
 async def test_everyday_commands_load_nothing_heavy(url, tmp_path, command, expected):
     printed, modules = await asyncio.to_thread(started, tmp_path, command, "--endpoint", url)
@@ -53,6 +54,7 @@ async def test_everyday_commands_load_nothing_heavy(url, tmp_path, command, expe
     assert not modules & HEAVY, "import it inside the function that needs it; `python -X importtime` shows who loads it"
 
 
+@pytest.mark.slow
 async def test_json_output_does_not_load_rich(url, tmp_path):
     printed, modules = await asyncio.to_thread(started, tmp_path, "projects", "--endpoint", url, "-o", "json")
     assert "default" in printed
@@ -70,17 +72,20 @@ def test_a_node_starts_without_rich_and_still_verifies_certificates(tmp_path):
     subprocess.run([sys.executable, "-c", program], env={"SSL_CERT_FILE": str(tmp_path / "ca.pem")}, check=True)
 
 
+@pytest.mark.slow
 def test_importing_swoosh_still_loads_its_modules_and_registers_the_guards():
     program = "import swoosh; assert swoosh.machine.Machine and 'authorised' in swoosh.catalog.GUARDS"
     subprocess.run([sys.executable, "-c", program], check=True)
 
 
+@pytest.mark.slow
 def test_the_list_of_commands_loads_none_of_them(tmp_path):
     printed, modules = started(tmp_path, "--help-all")
     assert "doctor" in printed
     assert "cluster.cli.messages" not in modules, "give the command's function a docstring, and name it as the command"
 
 
+@pytest.mark.slow
 def test_that_list_has_the_summaries_of_the_real_commands():
     listed, ctx = " ".join(swoosh("--help-all", terminal_width=200).stdout.split()), click.Context(main)
     for name in main.list_commands(ctx):

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from cluster.cli.health_survey import (
     HealthReport,
     fetch_health_of_endpoints,
@@ -59,6 +61,7 @@ async def test_a_removed_node_among_the_endpoints_is_named_and_not_believed() ->
     assert (members, list(kept.reports), kept.removed) == ({}, ["n1"], ())
 
 
+@pytest.mark.slow
 async def test_a_node_of_another_cluster_is_named_and_not_believed() -> None:
     member, stranger = Desk(), Desk(insecure=True, unready_reasons=["a stranger's problem"])
     async with listening(stranger) as wrong, listening(member) as first, listening(member) as second:

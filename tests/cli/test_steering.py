@@ -64,6 +64,7 @@ async def test_a_message_says_who_gets_it(person):
     assert (await person.types("task", "message", "lexer", " ")).exit_code == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("choices", "text", "recorded"),
     [(CHOICES, "no", "no"), (CHOICES, "allow ONCE", "once"), (CHOICES, "Deny", None), ([], "Use TOML", "Use TOML")],
@@ -140,6 +141,7 @@ async def test_a_rejection_carries_comments_with_their_code(person, tmp_path, mo
     )
 
 
+@pytest.mark.slow
 async def test_with_an_older_statechart_each_command_says_what_to_do(tmp_path, monkeypatch):
     monkeypatch.setattr("tests.helpers.desk.CHART", released_chart(4))
     desk = Desk()

@@ -71,6 +71,7 @@ def append(folder, node, *commands, applied=0):
         journal.sync_changes_blocking()
 
 
+@pytest.mark.slow
 def test_the_newest_store_is_read_until_a_log_has_a_step_that_it_lacks(folder):
     append(folder, "node-1", NO_OP, COMMAND, NO_OP, applied=1)
     append(folder, "node-2", NO_OP, COMMAND, applied=2)

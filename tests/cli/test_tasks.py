@@ -32,6 +32,7 @@ async def test_a_task_that_is_done_again_shows_its_new_commit(operator):
     assert "...1111111" in done.stdout, done.output
 
 
+@pytest.mark.slow
 async def test_text_that_the_locale_cannot_encode_is_escaped_except_in_json(operator, step, home):
     step("TASK_RETURNED", outcome="question", reason="Grüße ✓?")
     invoke = CliRunner(charset="latin-1").invoke
@@ -46,6 +47,7 @@ async def test_the_log_has_headings_only_in_a_terminal(operator, step, home, mon
     assert rest == records and headings.index("TRANSITION") == records.splitlines()[-1].index("TASK_")
 
 
+@pytest.mark.slow
 async def test_a_question_is_shown_with_its_command_and_answered(operator, step, home):
     step("TASK_RETURNED", outcome="question", reason="TOML\nor YAML?")
     _, parser, lexer = (await typed("tasks")).stdout.splitlines()
@@ -63,6 +65,7 @@ async def test_a_question_is_shown_with_its_command_and_answered(operator, step,
     assert again.exit_code == 1 and "waits for no answer" in again.stderr
 
 
+@pytest.mark.slow
 async def test_each_attempt_is_shown_with_its_usage_and_transcript(step, home):
     usage, transcript = {"input_tokens": 1_200, "output_tokens": 80}, digest("test", "transcript")
     step("TASK_RETURNED", outcome="unavailable", cause="limit", reason="try later")
@@ -163,6 +166,7 @@ def test_listing_tasks_loads_neither_a_node_nor_the_runner():
     assert [name for name in loaded if name.startswith(heavy)] == []
 
 
+@pytest.mark.slow
 async def test_answers_for_all_tasks_are_listed_and_removed(step, home):
     step("TASK_RETURNED", outcome="question", reason="TOML or YAML?")
     step("TASK_REQUEST_MADE", "lexer", kind="question", text="Tabs?", choices=[{"id": "a", "label": "Spaces"}])
@@ -175,6 +179,7 @@ async def test_answers_for_all_tasks_are_listed_and_removed(step, home):
     assert "No answer applies" in (await typed("task", "answers", "--remove", "1")).output
 
 
+@pytest.mark.slow
 async def test_open_tasks_are_listed_as_agents_take_them_and_name_a_missing_label(operator, step, home):
     new = [{"id": "last", "labels": ["gpu"]}, {"id": "first"}, {"id": "then", "after": ["first"], "priority": 0}]
     operator.desk.does("default", "TASKS_ADDED", {"tasks": [{"title": "Do it", **each} for each in new]})
@@ -187,6 +192,7 @@ async def test_open_tasks_are_listed_as_agents_take_them_and_name_a_missing_labe
     assert "gpu" not in (await typed("tasks")).stdout
 
 
+@pytest.mark.slow
 async def test_the_list_ends_with_what_needs_the_user(operator, step, home):
     assert "Needs you" not in (await typed("tasks")).stderr
     assert (await typed("pause")).exit_code == 0

@@ -127,6 +127,7 @@ def test_status_names_an_older_statechart_once_all_nodes_have_a_newer_one() -> N
     assert not warns(upgraded("n1"), node("n2")) and not warns(upgraded("n1", chart_hash=NEW))
 
 
+@pytest.mark.slow
 def test_a_restore_says_that_it_keeps_an_older_statechart(tmp_path: Path) -> None:
     backup = Path(__file__).parents[1] / "released" / "backup-1.tar.gz"
     done = swoosh("init", tmp_path / "c", "--nodes", "1", "--from-snapshot", backup)

@@ -113,6 +113,7 @@ def test_a_header_is_copied_into_the_body() -> None:
     assert found.own == {} and found.headers == {}
 
 
+@pytest.mark.slow
 @given(DOCUMENTS)
 def test_members_with_a_value_are_not_changed(body: dict[str, Any]) -> None:
     before = json.dumps(body).encode()
@@ -126,6 +127,7 @@ def test_members_with_a_value_are_not_changed(body: dict[str, Any]) -> None:
         assert found.body == before
 
 
+@pytest.mark.slow
 @given(DOCUMENTS)
 def test_a_complete_proposal_stays_unchanged_to_the_byte(body: dict[str, Any]) -> None:
     once = amended("/transition", body)
@@ -158,6 +160,7 @@ def test_a_body_with_its_signature_in_a_header_is_not_changed() -> None:
 # --- the key of a proposal --------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @given(st.permutations(list(PROPOSAL)), TEXTS, TEXTS)
 def test_the_same_proposal_always_gets_the_same_key(order: list[str], hlc: str, window: str) -> None:
     again = {name: PROPOSAL[name] for name in order} | {"hlc": hlc, "window_id": window, "idem_key": ""}

@@ -33,6 +33,7 @@ async def parser(board):
     return (await board.read()).tasks["parser"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ending", "state", "failures"),
     [

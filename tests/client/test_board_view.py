@@ -102,6 +102,7 @@ def assert_same(read, whole):
         assert (board.in_state(*states), board.count_in(*states)) == (names, len(names))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(seed, monkeypatch):
     monkeypatch.setattr(boards, "BOARD_VERSIONS_MAX", 3)

@@ -48,6 +48,7 @@ async def ask_forge(url):
     return await send_forge_request(ForgeRequest("GET", url, {}))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ask", [ask_as_sdk, ask_as_provider, ask_forge])
 async def test_new_connections_succeed_while_dns_fails_or_is_silent(ask, monkeypatch):
     monkeypatch.setenv("no_proxy", "*")
@@ -119,6 +120,7 @@ async def test_discovery_learns_that_a_name_is_gone():
             await dns.look_up_current_addresses("agents.test")
 
 
+@pytest.mark.slow
 async def test_status_waits_for_a_lookup_that_takes_longer_than_its_timeout():
     with serve_names(NO_SUCH_NAME) as names:
         names.answering.clear()
@@ -126,6 +128,7 @@ async def test_status_waits_for_a_lookup_that_takes_longer_than_its_timeout():
         assert "no such name" in str((await fetch_health_of_endpoints(["http://node.test"], 0.3)).silent)
 
 
+@pytest.mark.slow
 async def test_errors_name_dns():
     with serve_names(NO_SUCH_NAME) as names:
         with pytest.raises(RequestNotSent, match=r"the DNS lookup of wrong.test failed \(no such name\)"):

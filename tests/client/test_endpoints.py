@@ -144,6 +144,7 @@ async def test_hundreds_of_requests_share_their_probes():
     assert await asyncio.gather(*(client.get("/projects") for _ in range(300))) == [{"node": "b"}] * 300
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [http.HttpTransport, ProxyUpstream])
 async def test_requests_that_hang_delay_neither_probes_nor_other_nodes(kind):
     arrived, pool = asyncio.Semaphore(0), kind()

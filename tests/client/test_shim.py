@@ -224,6 +224,7 @@ async def test_a_proposal_is_completed_in_its_body(server: Server, session: aioh
     assert {headers["Content-Type"] for _, headers, _ in server.asked} == {"application/json"}
 
 
+@pytest.mark.slow
 async def test_a_large_batch_is_completed_and_sent_again(server: Server, session: aiohttp.ClientSession) -> None:
     server.answers = [unavailable("NO_LEADER", admitted=False), accepted()]
     batch = [{**PROPOSAL, "evidence": [f"ucxl://{number}/{'x' * 4_000}"]} for number in range(500)]

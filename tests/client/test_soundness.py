@@ -8,12 +8,15 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swoosh.client import Accepted, Refused
 from swoosh.client.transport import HttpReply
 from tests.helpers.script import Asked, Network, Script, accepted, client, refused
+
+pytestmark = pytest.mark.slow
 
 STEPS, EVENTS = st.sampled_from(Network.STEPS), st.sampled_from([*Network.EVENTS, "somebody proposes"])
 

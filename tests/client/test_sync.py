@@ -53,12 +53,14 @@ def url() -> Iterator[str]:
         server.shutdown()
 
 
+@pytest.mark.slow
 def test_a_client_serves_one_asyncio_run_after_another(url: str) -> None:
     made = Client(url, token="t")
     for _ in range(2):
         assert asyncio.run(made.get("/x")) == {"token": "Bearer t"}
 
 
+@pytest.mark.slow
 def test_the_client_that_waits_works_beside_a_running_loop(url: str) -> None:
     async def notebook() -> object:
         with SyncClient(url, token="t") as made:

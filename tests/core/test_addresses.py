@@ -118,6 +118,7 @@ def written(grammar: AddressGrammar) -> st.SearchStrategy[Address]:
     return st.builds(Address, names, roles[grammar], names, names, temporals[grammar], paths)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("grammar", [GO, RUST])
 @given(data=st.data())
 def test_an_address_that_a_grammar_writes_can_be_read_back(grammar: AddressGrammar, data: st.DataObject) -> None:
@@ -126,6 +127,7 @@ def test_an_address_that_a_grammar_writes_can_be_read_back(grammar: AddressGramm
     assert addresses.parse(str(address), "it", grammar) == address
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("grammar", [GO, RUST])
 @given(text=st.text(string.printable, max_size=40).map(lambda rest: f"ucxl://{rest}") | st.text(max_size=60))
 def test_an_address_is_written_back_as_it_was_read(grammar: AddressGrammar, text: str) -> None:
@@ -136,6 +138,7 @@ def test_an_address_is_written_back_as_it_was_read(grammar: AddressGrammar, text
     assert str(address) == text
 
 
+@pytest.mark.slow
 @given(
     text=written(GO).map(str) | written(RUST).map(str) | st.text(string.printable, max_size=40).map("ucxl://".__add__)
 )

@@ -144,6 +144,7 @@ def random_step(rng, name, task):
     return signer, transition, {"task": name, **inputs}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_the_guarantees_hold_in_a_random_history(seed):
     """One owner; no verdict from an author; a held submission needs a person; only a failure costs a try; no circle."""

@@ -26,6 +26,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(VALUES)
 def test_a_value_is_written_as_an_independent_rfc_8785_encoder_does_and_parsed_back(value: Any) -> None:
     canonical.check(value)
@@ -93,6 +94,7 @@ PIECES = st.sampled_from(
 )
 
 
+@pytest.mark.slow
 @given(VALUES.map(canonical.encode) | st.lists(PIECES, max_size=12).map(lambda found: "".join(found).encode()))
 def test_the_quick_parser_agrees_with_the_strict_one(data: bytes) -> None:
     quick = canonical._try_parse_compact_json(data)

@@ -109,6 +109,7 @@ def test_commands_and_transitions_have_different_names() -> None:
     assert normalize_name("a-B_c") == "ABC"
 
 
+@pytest.mark.slow
 def test_the_hash_depends_on_the_content_and_not_on_the_layout() -> None:
     chart = the_chart()
     assert load_chart("# another comment\n" + TEXT).hash == chart.hash
@@ -183,6 +184,7 @@ FAULTS: dict[str, tuple[Callable[[Any], None], str]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("breaks", "reason"), FAULTS.values(), ids=FAULTS)
 def test_a_broken_chart_is_refused_with_the_name_of_the_fault(breaks: Callable[[Any], None], reason: str) -> None:
     document = deepcopy(BROKEN)
@@ -191,6 +193,7 @@ def test_a_broken_chart_is_refused_with_the_name_of_the_fault(breaks: Callable[[
         load_chart(yaml.safe_dump(document, sort_keys=False))
 
 
+@pytest.mark.slow
 def test_all_faults_are_reported_at_once() -> None:
     document = deepcopy(BROKEN)
     _drop("CONTROL_PAUSED")(document)

@@ -71,6 +71,7 @@ def test_outdated_facts_are_removed_when_others_arrive() -> None:
     assert again.cluster_hash == solo.machine.cluster_hash
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("chart", packaged_chart().list_all_charts(), ids=lambda chart: chart.version)
 def test_a_denied_license_stays_denied_until_the_authority_says_otherwise(chart: Chart) -> None:
     """Under older charts it was outdated like any other fact, and their logs are judged as then."""

@@ -33,6 +33,7 @@ def test_values_are_not_compared_as_text() -> None:
     assert HLC.parse("5-10-a") > HLC.parse("5-9-b")
 
 
+@pytest.mark.slow
 @given(st.integers(0, limits.HLC_MS_MAX), st.lists(HLCS, max_size=4))
 def test_a_merge_is_after_everything_seen_and_not_before_now(now_ms: int, seen: list[HLC]) -> None:
     merged = compute_next_hlc(now_ms, *seen)

@@ -123,6 +123,7 @@ def test_a_bad_input_is_refused_by_name(story, transition, member, value):
     assert member in refused.reasons[0]
 
 
+@pytest.mark.slow
 def test_the_largest_steps_fit_into_a_request_and_look_like_no_secret():
     names = [f"{number:064}" for number in range(limits.MEMBERS_MAX)]
     batch = {name: object_id(name) for name in names[: limits.MERGE_BATCH_MAX]}

@@ -44,6 +44,7 @@ def edited(start: MerkleMap[int], edits: Edits) -> tuple[MerkleMap[int], dict[st
     return held, plain
 
 
+@pytest.mark.slow
 @given(CONTENTS, EDITS)
 def test_an_edited_map_behaves_as_a_dict_and_knows_what_has_changed(contents: dict[str, int], edits: Edits) -> None:
     older = MerkleMap(contents)
@@ -85,6 +86,7 @@ def test_count_and_where_look_only_near_what_has_changed() -> None:
     assert len(asked) <= 2 * 16 * LEAF_ENTRIES_MAX, "twice the leaves of one branch"
 
 
+@pytest.mark.slow
 @given(CONTENTS, st.randoms(use_true_random=False))
 def test_the_root_does_not_depend_on_the_order_of_insertion(contents: dict[str, int], rng: Any) -> None:
     shuffled = list(contents.items())

@@ -1,5 +1,6 @@
 """Which time counts toward the age of records."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -41,6 +42,7 @@ def test_short_gaps_count_up_to_a_tenth_of_the_period_in_all():
     )
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 300), st.just(0) | st.integers(CLOCK_JITTER_MS + 1, 5_000)), max_size=80))
 def test_nothing_expires_more_than_a_tenth_early_however_the_clocks_jump(steps):
     observed, true_ms, written = START, 0, []

@@ -84,6 +84,7 @@ def test_text_that_is_not_a_pin_is_refused_with_a_reason(text: str, complaint: s
         pins.parse(text)
 
 
+@pytest.mark.slow
 @given(st.text(alphabet="<>=!~^#,.+-v0123456789 sha256xé", max_size=40), st.text(max_size=40))
 def test_every_text_is_a_pin_or_refused_and_every_version_fits_or_not(text: str, version: str) -> None:
     try:
@@ -95,6 +96,7 @@ def test_every_text_is_a_pin_or_refused_and_every_version_fits_or_not(text: str,
     assert pin.bounds or not pin.version or pin.objection(pin.version, pin.tools_hash) is None
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(0, 30), min_size=1, max_size=4), st.lists(st.integers(0, 30), min_size=1, max_size=4))
 def test_versions_have_a_total_order(a: list[int], b: list[int]) -> None:
     one, two = (".".join(map(str, numbers)) for numbers in (a, b))

@@ -15,6 +15,7 @@ from tests.helpers.story import Story
 NAMES = st.sampled_from("abcdefg")
 
 
+@pytest.mark.slow
 @given(st.dictionaries(NAMES, st.lists(NAMES, unique=True, max_size=3).map(tuple)))
 def test_circles_are_found_as_the_released_rule_finds_them(after):
     assert find_tasks_blocked_by_cycles(after) == board_until_4._circle(after)

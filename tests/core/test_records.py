@@ -65,6 +65,7 @@ def records() -> list[bytes]:
 # --- entries ----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @given(ENTRIES)
 def test_an_entry_is_read_back_as_it_was_written(written: LogEntry) -> None:
     data = entry.encode(written)
@@ -73,6 +74,7 @@ def test_an_entry_is_read_back_as_it_was_written(written: LogEntry) -> None:
     assert entry.encode(entry.decode_entry(data)) == data
 
 
+@pytest.mark.slow
 @given(st.lists(ITEMS, max_size=4))
 def test_items_are_read_back_as_they_were_forwarded(items: list[Any]) -> None:
     assert entry.unpack_items(entry.pack_items(items)) == items
@@ -174,6 +176,7 @@ def test_the_op_class_is_the_third_part_of_a_key_of_four(key: str, op_class: str
 # --- rows -------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_a_project_is_read_back_from_its_rows(seed: int) -> None:
     """Each transition writes only what it changed; the store holds the live project after every one of them."""

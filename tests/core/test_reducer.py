@@ -58,6 +58,7 @@ def test_any_bytes_give_an_outcome_and_change_nothing(data: bytes) -> None:
     assert changed_nothing(whole) and changed_nothing(inside) and solo.machine.cluster_hash == before
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_any_inputs_of_any_transition_give_an_outcome(data: st.DataObject) -> None:
     """Inputs have any shape, some of them close to the right one. Refused inputs change nothing."""
@@ -81,6 +82,7 @@ def plausible() -> st.SearchStrategy[dict[str, Any]]:
     return st.dictionaries(st.sampled_from(names), JSON, max_size=6)
 
 
+@pytest.mark.slow
 @given(JSON, st.sampled_from(["current_state_hash", "transition", "signer", "idem_key", "hlc", "window_id", "evidence",
                               "project", "inputs", "inputs_hash", "on_behalf_of", "signature"]))  # fmt: skip
 def test_any_value_in_any_member_of_a_proposal_gives_an_outcome(value: Any, member: str) -> None:
@@ -191,6 +193,7 @@ def test_a_transition_that_breaks_a_law_is_stopped(spoil: Any, law: str) -> None
         invariants.check(row, before, msgspec.structs.replace(after, **spoil(after)))
 
 
+@pytest.mark.slow
 def test_lists_that_grow_for_ever_lose_their_oldest_entries() -> None:
     solo = Solo(the_chart(), settings={"window_source": "always_open"})
     drive(solo, lambda r: r.ingestion.phase == "READY")
@@ -209,6 +212,7 @@ def test_lists_that_grow_for_ever_lose_their_oldest_entries() -> None:
 # --- deterministic ----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_machine_started_from_stored_rows_gives_the_same_results() -> None:
     """State read back from rows behaves like state in memory."""
     solo = Solo(the_chart())

@@ -86,6 +86,7 @@ def random_step(rng, task):
     return rng.choice([*by_state.get(task.state, others), recorded])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_the_sums_agree_and_budgets_hold_in_a_random_history(seed):
     rng, story = Random(seed), Story(the_chart(), NAMES)

@@ -123,6 +123,7 @@ def in_execution(phase):
     return in_each_phase()["LICENSED", "READY", "READY", "READY", phase].fork()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("hold", "compensation"),
     [

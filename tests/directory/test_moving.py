@@ -15,6 +15,8 @@ from swoosh.client import Key
 from tests.helpers.gits import Repository
 from tests.helpers.terminal import run_command
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize(
     ("options", "port", "command"),

@@ -65,6 +65,7 @@ def test_a_new_cluster_is_closed_has_only_the_keys_that_it_needs_and_does_not_en
     assert not any(path.stat().st_mode & 0o077 for name in ("*.key", "*.pem") for path in directory.path.rglob(name))
 
 
+@pytest.mark.slow
 def test_reads_are_open_for_the_callers_of_a_replaced_whoosh(tmp_path):
     run_command("init", tmp_path, "--for", "kubernetes", "--replaces", "http://whoosh.example")
     node = open_platform_directory(tmp_path).load_node_config("node-1")
@@ -91,6 +92,7 @@ def test_wrong_options_make_nothing(tmp_path, options, said):
     assert done.exit_code and said in done.output and not any(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("table", "key", "value", "said"),
     [
@@ -123,6 +125,7 @@ def test_a_node_needs_its_own_folder(directory):
     assert "is not the key of node-3" in run_command("prepare", directory.path, code=1)
 
 
+@pytest.mark.slow
 def test_tls_needs_a_sealed_key_and_changes_the_address(directory):
     (authority := Authority(directory.config_folder)).issue()
     pin = pin_of(authority)
@@ -167,6 +170,7 @@ def test_a_change_of_any_applied_file_makes_a_revision(directory, file):
     assert prepare(directory).revision != before
 
 
+@pytest.mark.slow
 def test_an_outdated_copy_is_refused_until_its_owner_insists(directory, tmp_path):
     first, copy = prepare(directory).revision, shutil.copytree(directory.path, tmp_path / "copy")
     add_read_token(directory)

@@ -39,6 +39,7 @@ def test_every_transition_has_its_place_on_the_page() -> None:
     assert sorted(headings) == sorted(transition.name for transition in packaged_chart().iter_transitions())
 
 
+@pytest.mark.slow
 def test_without_graphviz_nothing_is_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(Path, "write_text", lambda *_, **__: pytest.fail("it wrote a page"))

@@ -5,6 +5,8 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
+import pytest
+
 from cluster.http.moved_pages import MOVED_PAGES
 from docs.generate.markdown import anchor
 from tests.docs.pages import DOCS
@@ -34,6 +36,7 @@ def broken(name: str, text: str) -> Iterator[str]:
         yield from (each for each in LINK.findall(FENCED.sub("", text)) if leads_nowhere(each, page.parent, page))
 
 
+@pytest.mark.slow
 def test_every_pointer_to_the_docs_leads_to_a_heading() -> None:
     found = [f"{name}: {each}" for name, text in committed() for each in broken(name, text)]
     assert not found, "\n".join(found)

@@ -44,6 +44,7 @@ def solo() -> Solo:
     return solo
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("project", ["default", "@cluster"])
 async def test_the_script_finds_the_hash_of_the_answer(solo: Solo, project: str) -> None:
     assert recomputed(await answer(solo, project)) == solo.head(project)

@@ -173,6 +173,7 @@ async def test_the_reason_for_a_difference_names_the_task_as_whoosh_does(pair: P
     assert "task atlas.7 is CLAIMED by ada" in found[0].cause
 
 
+@pytest.mark.slow
 async def test_300_issues_are_compared_with_their_labels_priorities_and_results(pair: Pair) -> None:
     pair.post(PROJECTS, ATLAS)
     for number in range(300):

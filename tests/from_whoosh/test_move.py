@@ -296,6 +296,7 @@ async def test_300_issues_are_imported_and_handed_back_whole(legacy: Legacy, tmp
             assert "nothing is missing" in (await legacy.run(*back)).stderr
 
 
+@pytest.mark.slow
 async def test_tasks_that_share_a_number_or_a_title_are_each_imported_once(legacy: Legacy) -> None:
     issues = [issue(7), {"url": "https://git.example/other/issues/7"}, {}, {}]
     for number, each in zip("abcd", issues, strict=True):
@@ -310,6 +311,7 @@ async def test_tasks_that_share_a_number_or_a_title_are_each_imported_once(legac
             assert "task" not in (await legacy.run("whoosh", command, legacy.url, "--endpoint", url)).stdout
 
 
+@pytest.mark.slow
 async def test_a_removed_task_is_not_imported_again_and_a_hand_back_warns_of_it(legacy: Legacy) -> None:
     legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(1)}))
     for step in ("claim", "complete"):
@@ -323,6 +325,7 @@ async def test_a_removed_task_is_not_imported_again_and_a_hand_back_warns_of_it(
         assert back.exit_code == 0 and "are not handed back: 1." in back.stderr
 
 
+@pytest.mark.slow
 async def test_issues_that_an_earlier_release_stored_as_sources_become_tasks_once(legacy: Legacy) -> None:
     only_source, with_task, dropped, at_whoosh = (issue(number)["html_url"] for number in (1, 2, 3, 4))
     foreign = "https://git.example/api-2/issues/1"

@@ -123,6 +123,7 @@ async def test_a_claim_that_is_not_understood_is_not_offered_again_and_a_lost_re
     assert risk == "No result was found in the completed tasks 1" and risk in output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fields", "kept"),
     [
@@ -154,6 +155,7 @@ def test_a_link_that_may_be_to_another_issue_is_not_the_address_of_a_task(paths)
     assert legacy.get_issue_address(task("a", number=1, parent=2, **links)) == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("field", ["issue_url", "origin"])
 async def test_an_issue_stays_one_task_whichever_project_its_repository_gets(site, field):
     event = Issue("gitea", "mona", "bzzz-task").opened()
@@ -198,6 +200,7 @@ async def test_the_mesh_stays_with_whoosh_until_its_peers_are_configured(site):
     assert await site.get("bootstrap-peers") == PEERS | {"bootstrap_peers": []} and not await site.risks("mesh")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["shadow", "swoosh"])
 async def test_each_route_that_only_whoosh_answers_is_counted(site, mode):
     site.switch(mode)
@@ -224,6 +227,7 @@ def test_thousands_of_paths_neither_fill_the_table_nor_displace_a_frequent_route
     assert sum(each.count for each in table.values()) == 3_002
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("roles", [(), ("agent",), ("developer",), ("service",)])
 async def test_exactly_the_callers_that_the_routes_refuse_are_predicted(site, roles):
     site.configure(access=BearerAccessConfig(anonymous=frozenset(roles)))

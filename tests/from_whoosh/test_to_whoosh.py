@@ -277,6 +277,7 @@ async def test_a_websocket_that_cannot_begin_opens_none_at_whoosh(legacy: Legacy
     assert (reply.status, reply.body["code"], legacy.heard) == (400, "MALFORMED", [])
 
 
+@pytest.mark.slow
 async def test_open_websockets_hold_up_no_other_call(legacy: Legacy, serve: Serve) -> None:
     ask = await serve(replacing(legacy.url, council="legacy"))
     async with AsyncExitStack() as stack:

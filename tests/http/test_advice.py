@@ -296,6 +296,7 @@ def test_each_code_has_a_story() -> None:
     assert set(Code) == STORIES.keys() | ELSEWHERE.keys() | CLUSTER_CONDITION_CODES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("code", STORIES)
 async def test_who_follows_the_advice_gets_on(serve: Serve, code: Code) -> None:
     desk = Desk(rate_per_signer=2 if code is Code.RATE_LIMITED else 0)
@@ -304,6 +305,7 @@ async def test_who_follows_the_advice_gets_on(serve: Serve, code: Code) -> None:
     assert followed.status == 200, followed.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("code", sorted(CLUSTER_CONDITION_CODES))
 async def test_a_condition_of_the_cluster_passes(desk: Desk, ask: Caller, code: Code) -> None:
     desk.instead = lambda items: [build_not_admitted_response(code, "for now")] * len(items)
@@ -351,11 +353,13 @@ def named(pattern: str) -> list[tuple[str, Any]]:
     return found
 
 
+@pytest.mark.slow
 def test_a_route_that_a_text_names_exists() -> None:
     routes = named(r"\b(GET|POST) (/[\w/.{}-]*[\w}])")
     assert not [place for place, (method, path) in routes if method.lower() not in SPEC["paths"].get(path, {})]
 
 
+@pytest.mark.slow
 def test_a_command_that_a_text_names_exists() -> None:
     wrong = []
     for place, words in named(r"(?<!/)\bswoosh ((?:[a-z][a-z-]+ ?)+)"):  # `/swoosh retry` is a comment at a forge

@@ -28,6 +28,8 @@ from tests.helpers.desk import Desk
 from tests.helpers.fast_path import record_fast_requests
 from tests.helpers.terminal import port_of
 
+pytestmark = pytest.mark.slow
+
 OPEN = WhooshSettings(access=BearerAccessConfig(anonymous=frozenset({"service", "agent"})))
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 BODIES = {

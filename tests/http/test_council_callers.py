@@ -58,6 +58,7 @@ async def test_other_refusals_have_no_retry_after(ask):
     assert (taken.status, taken.headers.get("Retry-After")) == (409, None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("amplitude", "seconds"), [(None, "4"), (0, "4"), (300, "8")])
 async def test_pressure_lengthens_the_wait_after_other_refusals(serve, amplitude, seconds):
     schedule = tidal_schedule(60_000) | ({} if amplitude is None else {"amplitude": amplitude})
@@ -116,6 +117,7 @@ async def test_the_same_claim_is_a_new_one_when_the_same_plan_is_locked_again(de
     assert desk.regions.execution.tasks["parser"].state == "CLAIMED"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("headers", [{}, {"Idempotency-Key": "mine"}], ids=["derived key", "own key"])
 async def test_every_repeated_request_gets_its_first_answer(desk, ask, headers):
     async def twice(path, body):

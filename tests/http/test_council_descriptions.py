@@ -58,6 +58,7 @@ def many(**role):
     return {"core_roles": [{**SURVEYOR, "role_name": f"r{n}", **role} for n in range(63)]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("changes", "warning"),
     [

@@ -76,6 +76,7 @@ async def test_a_proposal_stops_the_node_for_the_same_reasons(
     assert set(codes) == {code}
 
 
+@pytest.mark.slow
 async def test_a_bug_while_reading_is_a_500(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
     def wal(project: str, from_seq: int, limit: int) -> Iterator[bytes]:
         raise RuntimeError("secret detail")

@@ -40,6 +40,7 @@ async def both_paths(line: Line, ordinary: bytes, slow: bytes) -> tuple[dict[str
     return fast
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [{}, {"read_tokens": ("sesame",), "trusted_proxies": ("127.0.0.1",)}])
 async def test_the_requests_of_the_sdk_take_the_fast_path(serve, monkeypatch, settings):
     monkeypatch.setattr(listener, "BODY_WAIT_SECONDS", 60.0)  # however busy this machine is

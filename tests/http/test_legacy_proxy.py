@@ -263,6 +263,7 @@ async def test_a_request_without_an_answer_is_answered_as_unknown(node: Node) ->
         assert reply.headers["Retry-After"] == "1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "largest"),
     [

@@ -11,6 +11,7 @@ from tests.helpers.desk import Desk
 from tests.helpers.terminal import listening
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["/state?project=@cluster", "/projects"], ids=["fast path", "aiohttp"])
 @pytest.mark.parametrize(
     ("ability", "refusal", "closes"),

@@ -102,6 +102,7 @@ async def test_a_connection_with_an_unfinished_head_is_closed(open_house: Open) 
     assert answer.startswith(b"HTTP/1.1 408 ") and b'"TOO_SLOW"' in answer
 
 
+@pytest.mark.slow
 async def test_a_request_that_was_refused_as_too_slow_is_not_executed(open_house: Open) -> None:
     """The end of the head arrives while the process is paused, and the timeout ends at the same time."""
     desk, limits = Desk(), ListenerLimits(head=0.2)
@@ -240,6 +241,7 @@ async def test_a_caller_that_does_not_read_its_answers_is_disconnected(open_hous
             await asyncio.sleep(0)
 
 
+@pytest.mark.slow
 async def test_what_comes_while_a_request_waits_for_admission_is_not_taken_faster_than_it_is_answered(
     open_house: Open,
 ) -> None:

@@ -27,6 +27,7 @@ def forward_and_end_cycle(desk):
     return [(each.submitter, *each.artifacts) for each in desk.regions.execution.submissions]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first", range(3), ids=["PLAN", "WORK", "REVIEW"])
 async def test_a_result_is_submitted_once_however_often_it_is_repeated(desk, ask, first):
     duplicates = []

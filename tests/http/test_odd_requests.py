@@ -123,6 +123,7 @@ async def test_any_address(ask: Caller) -> None:
     assert not await misread(ask, [("GET", path, b"", ()) for path in asked])
 
 
+@pytest.mark.slow
 async def test_any_header(ask: Caller) -> None:
     paths = (
         ("GET", "/state"),

@@ -62,6 +62,7 @@ async def test_every_page_that_a_release_has_served_resolves_without_a_token(ser
         assert (reply.status, reply.headers["Content-Type"]) == (200, "text/markdown; charset=utf-8"), name
 
 
+@pytest.mark.slow
 async def test_a_moved_page_says_where_it_is_now(ask: Caller) -> None:
     for path, location in page.REDIRECTS.items():
         reply = await ask.get(path, allow_redirects=False)

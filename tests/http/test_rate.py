@@ -240,6 +240,7 @@ async def test_the_limit_of_a_project_costs_neither_other_projects_nor_the_signe
         assert (await ask.post("/transition", desk.created(name))).status == 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", ["rate_per_signer", "rate_per_project", "rate_per_ip"])
 @pytest.mark.parametrize("path", ["/transition", "/transitions"])
 async def test_a_flood_waits_for_its_refusals(

@@ -37,6 +37,7 @@ async def test_the_state_has_all_fields_of_the_brief_and_of_v1(desk: Desk, ask: 
     assert reply.body["collections"] == ["Environment.Assets", "Execution.Tasks"]
 
 
+@pytest.mark.slow
 async def test_a_large_state_is_written_in_slices(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     clock = Patient()
     desk = Desk(clock=clock)

@@ -95,6 +95,7 @@ REFUSED: dict[str, list[tuple[bytes | Make, int, str]]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("route", "body", "status", "code"), [(route, *row) for route, rows in REFUSED.items() for row in rows]
 )
@@ -127,6 +128,7 @@ async def test_a_header_that_does_not_fit_the_body_is_refused(
     assert (reply.status, reply.body["code"]) == (status, code)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "path",
     [

@@ -1,5 +1,7 @@
 """What WHOOSH's callers, webhooks and readers of a board get for a task that was removed after the retention period."""
 
+import pytest
+
 from tests.helpers.issues import Issue
 from tests.helpers.removal import remove_at_desk
 from tests.http.webhook_site import every_forge, site
@@ -53,6 +55,7 @@ async def test_another_issue_with_the_title_of_a_removed_task_is_a_new_task(desk
     assert len(regions(desk, "atlas").tasks.entries) == 2
 
 
+@pytest.mark.slow
 @every_forge
 async def test_no_webhook_brings_a_removed_task_back(site, forge):
     issue = Issue(forge, "lena")

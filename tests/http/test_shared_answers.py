@@ -48,6 +48,7 @@ async def test_a_reader_shares_only_what_it_may_read(serve: Serve) -> None:
     assert (await ask.get(PROJECTS, headers=SHARING)).status == 401
 
 
+@pytest.mark.slow
 async def test_few_answers_are_kept(desk: Desk, ask: Caller) -> None:
     assert await total(ask, **SHARING) == 1
     await ask.post("/transition", desk.created("apollo"))

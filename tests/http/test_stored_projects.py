@@ -41,6 +41,7 @@ async def read_lists(ask):
     return [*(reply.body for reply in replies), gauges, (await ask.get("/health?project=idle")).body["waiting_for"]]
 
 
+@pytest.mark.slow
 async def test_lists_are_the_same_after_an_eviction_and_after_a_start(desk, ask, serve, boards):
     expected = await read_lists(ask)
     loads = evict_all(desk.machine)
@@ -70,6 +71,7 @@ async def test_a_page_is_read_again_if_its_stored_tasks_change_meanwhile(desk, b
     assert [each.task.state for each in (await reading).tasks] == ["OPEN"] * (total - 1)
 
 
+@pytest.mark.slow
 async def test_nothing_holds_on_to_the_tasks_of_an_evicted_project(desk, ask, boards):
     for name in ("t4", "t5"):
         desk.does("idle", "TASK_DROPPED", {"task": name, "reason": "so"})

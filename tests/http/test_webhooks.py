@@ -142,6 +142,7 @@ async def test_an_issue_that_is_also_a_source_opens_its_task_again(site: Site) -
     assert site.task("gitea").reasons == ("its issue was opened again",)
 
 
+@pytest.mark.slow
 @every_forge
 async def test_an_edited_issue_changes_its_task_until_somebody_takes_it(site: Site, forge: str) -> None:
     issue = Issue(forge, "lena")
@@ -429,6 +430,7 @@ async def test_both_secrets_of_gitea_count(serve: Serve) -> None:
         assert (await ask.post("/webhooks/gitea", body, headers=headers)).status == 200
 
 
+@pytest.mark.slow
 @every_forge
 async def test_an_event_that_concerns_nobody_may_have_any_length(site: Site, forge: str) -> None:
     comment = {"comment": {"body": "x" * (limits.BATCH_BODY_BYTES_MAX + 1)}}

@@ -466,6 +466,7 @@ LONG, MANY = "x" * 70_000, [f"r{n}" for n in range(65)]
 CLAIMS = f"councils/{COUNCIL}/claims"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "token", "body", "status", "said"),
     [
@@ -574,6 +575,7 @@ def test_results_that_differ_only_at_their_end_are_told_apart() -> None:
 # --- what is not served -----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("method", "path"), sorted(UNSERVED_ROUTES), ids=lambda part: part.strip("/").replace("/", "-")
 )

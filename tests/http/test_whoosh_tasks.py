@@ -19,6 +19,7 @@ SECRET = "ghp_" + "aB3dE5fG7hJ9kL1mN2pQ4rS6tU8vW0xYz1A3"
 # --- issues -----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 async def test_300_issues_that_arrive_together_are_each_proposed_once(desk, ask, steps, monkeypatch):
     refusals = []
     monkeypatch.setattr(desk.store, "record_refusal", lambda refused, *_: refusals.append(refused))
@@ -30,6 +31,7 @@ async def test_300_issues_that_arrive_together_are_each_proposed_once(desk, ask,
     assert refusals == []
 
 
+@pytest.mark.slow
 async def test_issues_with_sources_of_their_own_arrive_together(desk, ask):
     replies = await asyncio.gather(*(ingest(ask, n, body={"sources": [f"ucxl://{n}"]}) for n in range(40)))
     assert {reply.status for reply in replies} == {200}

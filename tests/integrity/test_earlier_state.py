@@ -57,6 +57,7 @@ def where(tmp_path: Path) -> Path:
     return tmp_path / "history"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kept", [(), (30,), (30, LAST - 2)])
 def test_every_project_is_shown_as_it_was_after_any_entry(where: Path, ledger: Ledger, kept: tuple[int, ...]) -> None:
     for index in kept:

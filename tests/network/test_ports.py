@@ -31,6 +31,7 @@ def plain_port() -> Port:
     return serve_app_on_port(web.Application(), "127.0.0.1", 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run], ids=["asyncio", "uvloop"])
 @pytest.mark.parametrize("opened", [public_port, plain_port])
 @needs_linux

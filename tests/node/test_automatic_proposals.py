@@ -96,6 +96,7 @@ async def test_two_stewards_that_see_the_same_state_propose_one_operation() -> N
     assert [isinstance(a, Accepted) and a.duplicate for a in answers] == [False, True]
 
 
+@pytest.mark.slow
 async def test_many_projects_are_handled_in_batches() -> None:
     house = House()
     names = [f"p{number:03}" for number in range(3 * BATCH_PROPOSALS_MAX)]
@@ -177,6 +178,7 @@ async def test_only_a_probe_of_its_own_degrades_an_environment_without_assets(pr
     assert house.phase("environment") == phase
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 async def test_nothing_automatic_leads_back_to_what_a_person_has_left(seed: int) -> None:
     """After each step of a random walk that a person signed, the leader does whatever it finds due."""
@@ -391,6 +393,7 @@ async def test_a_leader_that_stalls_again_and_again_still_ends_claims():
     assert parser(house).state == "OPEN"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hold", ["pause", "no leader"])
 async def test_an_agent_keeps_its_task_over_a_time_in_which_nobody_is_heard(hold: str) -> None:
     house = House()

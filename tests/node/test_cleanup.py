@@ -60,6 +60,7 @@ def wait_until_cleaned(group: Group, index: int) -> None:
     assert {host.name: copies(host) for host in group.live()} == {host.name: [] for host in group.live()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_an_idle_cluster_cleans_up_and_keeps_its_leader(nodes: int) -> None:
     with Group(seed=2, nodes=nodes) as group:
@@ -74,6 +75,7 @@ def test_an_idle_cluster_cleans_up_and_keeps_its_leader(nodes: int) -> None:
             assert len(host.shelf.list_manifests()) == 1
 
 
+@pytest.mark.slow
 def test_a_node_that_was_down_cleans_up_when_it_returns(group: Group) -> None:
     plant(group)
     away = next(host for host in group.live() if host is not group.leading())
@@ -87,6 +89,7 @@ def test_a_node_that_was_down_cleans_up_when_it_returns(group: Group) -> None:
     group.converge()
 
 
+@pytest.mark.slow
 def test_a_node_that_installs_the_snapshot_of_a_peer_that_is_not_done_cleans_up(
     group: Group, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -123,6 +126,7 @@ def test_a_cleanup_goes_on_after_a_crash(group: Group, failpoint: str) -> None:
     group.converge()
 
 
+@pytest.mark.slow
 def test_an_erasure_during_a_cleanup_gets_its_own(group: Group) -> None:
     plant(group)
     plant(group, "borealis")
@@ -130,6 +134,7 @@ def test_an_erasure_during_a_cleanup_gets_its_own(group: Group) -> None:
     wait_until_cleaned(group, erase(group, "borealis"))
 
 
+@pytest.mark.slow
 def test_a_caller_that_keeps_trying_does_not_bring_the_text_back(group: Group) -> None:
     plant(group)
     index = erase(group)
@@ -141,6 +146,7 @@ def test_a_caller_that_keeps_trying_does_not_bring_the_text_back(group: Group) -
     assert copies(leader) == []
 
 
+@pytest.mark.slow
 def test_a_file_that_cannot_be_removed_is_reported_and_tried_again(
     group: Group, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -178,6 +184,7 @@ def test_a_cleanup_waits_for_room_without_stopping_writes_and_then_goes_on(group
     assert group.leading().node.cleanup.progress.error is None
 
 
+@pytest.mark.slow
 def test_a_disk_that_is_low_already_lends_its_reserve_to_the_cleanup(group: Group) -> None:
     plant(group)
     for host in group.live():

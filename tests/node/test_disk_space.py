@@ -37,6 +37,7 @@ def test_a_disk_is_full_when_the_node_refuses_proposals():
     assert watched(lambda minute: GIB - minute * MIB, 101, least=GIB).seconds_left == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tooth", [7, 45, 100])
 @pytest.mark.parametrize("phase", [0.0, 0.5, 0.95])
 def test_compactions_are_no_growth_and_hide_none(tooth, phase):
@@ -58,11 +59,13 @@ def test_one_large_file_is_no_trend(copied_at):
     assert watched(lambda minute: (50 if minute < copied_at else 20) * GIB, 3 * HOUR).trend is DiskTrend.NOT_GROWING
 
 
+@pytest.mark.slow
 def test_a_flood_shows_within_an_hour():
     space = watched(lambda minute: 50 * GIB - 100 * MIB * max(0, minute - DAY), DAY + 45)
     assert per_minute(space) == pytest.approx(100 * MIB, rel=0.2)
 
 
+@pytest.mark.slow
 def test_a_quiet_hour_does_not_hide_the_growth_of_the_day():
     space = watched(lambda minute: 50 * GIB - MIB * min(minute, DAY - HOUR), DAY)
     assert per_minute(space) == pytest.approx(MIB)
@@ -76,6 +79,7 @@ def test_the_forecast_begins_anew_on_an_enlarged_disk():
     assert watched(free, 11 * HOUR).seconds_left == pytest.approx(free(11 * HOUR - 1) / MIB * 60)
 
 
+@pytest.mark.slow
 def test_growth_that_has_ended_is_forgotten():
     assert watched(lambda minute: 50 * GIB - MIB * min(minute, HOUR), DAY).trend is DiskTrend.NOT_GROWING
 
@@ -89,6 +93,7 @@ def test_time_in_which_the_process_was_frozen_counts():
     assert per_minute(space) == pytest.approx(MIB)
 
 
+@pytest.mark.slow
 def test_a_node_follows_its_free_space(group, leader):
     for _ in range(4):
         leader.free_bytes -= GIB

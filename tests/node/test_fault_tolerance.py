@@ -27,6 +27,7 @@ def read_problems(node):
     return members.MemberReportCollector(node).build_own_report().trouble or ""
 
 
+@pytest.mark.slow
 def test_every_node_names_a_broken_link_until_it_is_back():
     with Group(1) as group:
         leader = group.leading()
@@ -44,6 +45,7 @@ def test_every_node_names_a_broken_link_until_it_is_back():
         group.run_until(lambda: all(health.compute_quorum_status(node) == (True, 1, True) for node in nodes), 6)
 
 
+@pytest.mark.slow
 def test_a_member_that_goes_and_comes_back_has_no_broken_link():
     with Group(1) as group:
         away, _ = group.others(group.leading())

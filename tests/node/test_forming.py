@@ -175,6 +175,7 @@ def test_a_council_forms_if_the_leader_dies_at_any_point_after_the_last_claim(st
         seated(group)
 
 
+@pytest.mark.slow
 def test_councils_that_never_form_take_turns_and_delay_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watchlist, "IDLE_PROJECTS_PER_PASS", 1)
     forsaken, seconds = [f"forsaken-{number}" for number in range(12)], 4.0

@@ -568,6 +568,7 @@ async def test_a_proposal_is_forwarded_over_mutual_tls(papers: Papers) -> None:
     ]
 
 
+@pytest.mark.slow
 async def test_callers_that_wait_for_their_turn_do_not_hold_up_others(papers: Papers) -> None:
     class Busy(Leader):
         async def recheck_and_submit_forwarded(

@@ -8,6 +8,8 @@ from cluster.raft.driver import Raft
 from swoosh.outcome import Code
 from tests.helpers.group import Group, Neighbours, accepted
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def group():

@@ -58,6 +58,7 @@ def test_a_caller_is_answered_before_the_leader_has_stored_the_new_state(group: 
     assert accepted(answer).index == stored + 1
 
 
+@pytest.mark.slow
 def test_doubts_of_a_first_attempt_last(group: Group, leader: NodeHost, monkeypatch: pytest.MonkeyPatch) -> None:
     accepted(group.propose(leader.name, group.create("atlas")))
     too_early = group.people.item(group.people.document("CONTROL_PAUSED", {"reason": "a story"}, project="later"))
@@ -100,6 +101,7 @@ def test_a_flood_through_a_follower_leaves_room_for_others(group: Group, leader:
     assert max(waited) <= 3
 
 
+@pytest.mark.slow
 def test_an_isolated_leader_gives_no_final_refusal(group: Group) -> None:
     """It cannot know what the others have committed meanwhile, so it must not refuse because of its own HEAD."""
     old = group.leading()
@@ -156,6 +158,7 @@ def test_a_stopping_leader_answers_all_waiting_callers(group: Group, leader: Nod
     group.converge()
 
 
+@pytest.mark.slow
 def test_in_a_group_of_five_entries_in_flight_commit_before_a_hand_over() -> None:
     """One follower that stores everything is not a majority."""
     with Group(7, nodes=5) as group:
@@ -190,6 +193,7 @@ def test_requests_are_held_through_an_election(group: Group) -> None:
     assert accepted(group.propose(follower.name, group.create("atlas"))).project == "atlas"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("second", "told"),
     [
@@ -230,6 +234,7 @@ def test_a_proposal_whose_answer_was_lost_is_sent_again_and_applied_once(monkeyp
         assert answer.duplicate and [answer.record_hash] == [accepted(each).record_hash for each in lost]
 
 
+@pytest.mark.slow
 def test_entries_behind_an_activation_in_flight_are_judged_by_the_new_chart(group: Group) -> None:
     for name in group.names:
         restart(group, name, next_build())
@@ -277,6 +282,7 @@ def test_an_entry_of_an_unknown_format_ends_the_link_and_not_the_process(leader:
     assert follower.raft.refused["append_entries"] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_a_leader_that_was_paused_for_three_seconds_gives_no_old_answers(seed: int) -> None:
     """Its socket holds waiting reads, and a proposal that was decided on the HEAD before the pause."""
@@ -320,6 +326,7 @@ def test_a_leader_that_was_paused_for_three_seconds_gives_no_old_answers(seed: i
         group.converge()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("slept", [0.0, 4.0], ids=["its process", "its machine"])
 def test_a_paused_node_does_not_take_old_messages_for_new_ones(
     group: Group, leader: NodeHost, follower: NodeHost, slept: float
@@ -341,6 +348,7 @@ def test_a_paused_node_does_not_take_old_messages_for_new_ones(
 # --- stopping ---------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_stopping_leader_accepts_nothing_more_and_waits_for_its_successor(group: Group) -> None:
     old = group.leading()
     in_flight = [group.ask(old.name, group.create(f"p{number}")) for number in range(20)]
@@ -383,6 +391,7 @@ def code_of(answer: Unavailable | None) -> Code | None:
     return None if answer is None else answer.code
 
 
+@pytest.mark.slow
 def test_the_number_of_reads_that_wait_for_an_index_is_limited(group: Group) -> None:
     node = group.leading().node
     far, due = node.raft.applied_index + 1_000, node.clock.monotonic() + 3.0
@@ -403,6 +412,7 @@ def test_the_number_of_reads_that_wait_for_an_index_is_limited(group: Group) -> 
     assert code_of(group.wait(node.reader.read("local", due, min_index=far))) is Code.STALE_READ, "there is room again"
 
 
+@pytest.mark.slow
 def test_the_number_of_reads_that_wait_for_a_leader_is_limited(group: Group) -> None:
     host = group.others(group.leading())[0]
     group.isolate(host)

@@ -47,6 +47,7 @@ def status(group, name):
     return health.compute_health_status(group.node(name), health.compute_quorum_status(group.node(name)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "seconds"), [(refused, 6), pytest.param(silent, 15, marks=pytest.mark.extended)])
 def test_a_leader_that_the_others_cannot_reach_hands_over(ways, fault, seconds):
     with Group(1) as group:
@@ -76,6 +77,7 @@ def test_a_member_without_a_link_learns_from_a_third_where_its_peer_was_seen():
         group.run_until(lambda: one.node.addresses.seen.get(other.name) == ("127.0.0.7", 8201), 8)
 
 
+@pytest.mark.slow
 def test_the_successor_is_one_that_all_reach(ways):
     with Group(2, nodes=5) as group:
         first = group.leading()
@@ -102,6 +104,7 @@ def test_if_nobody_is_reachable_the_leader_stays_and_only_it_is_ready(ways):
         group.run_until(lambda: len(ready(group)) == 3, 2)
 
 
+@pytest.mark.slow
 def test_leadership_does_not_go_round_if_each_is_cut_off_from_one(ways):
     with Group(4) as group:
         leader = group.leading()
@@ -124,6 +127,7 @@ def test_a_leader_that_keeps_getting_leadership_back_waits_longer_each_time(ways
         assert 2 <= moved.raft.term - term <= 12
 
 
+@pytest.mark.slow
 def test_a_member_of_an_older_release_counts_as_reachable(ways):
     with Group(6) as group:
         leader = group.leading()
@@ -132,6 +136,7 @@ def test_a_member_of_an_older_release_counts_as_reachable(ways):
         assert group.leader() is leader and {status(group, name) for name in group.names} == {"healthy"}
 
 
+@pytest.mark.slow
 def test_a_leader_that_is_too_busy_for_checks_counts_as_reachable_while_it_answers_proposals(ways):
     async def busy(clock, path):
         await clock.sleep(1 if path.startswith(SUBMIT_CALL.path) else 3_600)
@@ -145,6 +150,7 @@ def test_a_leader_that_is_too_busy_for_checks_counts_as_reachable_while_it_answe
             assert len(ready(group)) == 3 and group.leader() is leader
 
 
+@pytest.mark.slow
 def test_a_node_that_hears_a_majority_but_not_its_leader_is_not_ready():
     with Group(8) as group:
         leader = group.leading()
@@ -156,6 +162,7 @@ def test_a_node_that_hears_a_majority_but_not_its_leader_is_not_ready():
         group.run_until(lambda: len(ready(group)) == 3, 5)
 
 
+@pytest.mark.slow
 def test_a_setting_that_differs_is_named_and_changes_neither_readiness_nor_status():
     def use(name, *tokens):
         node = group.node(name)

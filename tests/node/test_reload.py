@@ -58,6 +58,7 @@ def test_a_changed_file_is_taken_up_and_a_wrong_one_is_not(tmp_path: Path) -> No
     assert taken[-1].policy.version == "2026-11-22", "whatever its name, and wherever it is"
 
 
+@pytest.mark.slow
 def test_a_node_reports_a_changed_configuration_that_would_end_its_next_start(tmp_path: Path) -> None:
     assert swoosh("init", tmp_path / "c", "--nodes", "1").exit_code == 0
     file = tmp_path / "c" / "node-1" / "swoosh.toml"
@@ -80,6 +81,7 @@ def test_a_node_reports_a_changed_configuration_that_would_end_its_next_start(tm
         group.run_until(lambda: node.health.reason is None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("table", "values", "keys"),
     [

@@ -101,6 +101,7 @@ def site(monkeypatch):
         yield made
 
 
+@pytest.mark.slow
 def test_nothing_is_removed_unless_a_period_is_set(site):
     site.load(3)
     before = site.kept()
@@ -109,6 +110,7 @@ def test_nothing_is_removed_unless_a_period_is_set(site):
     assert not site.folder.files
 
 
+@pytest.mark.slow
 def test_a_project_without_a_period_is_read_neither_whole_nor_again(site, monkeypatch):
     accepted(site.group.propose(site.leader.name, site.group.create("atlas")))
     site.group.run(PERIOD)
@@ -118,6 +120,7 @@ def test_a_project_without_a_period_is_read_neither_whole_nor_again(site, monkey
     assert not (whole.called or row.called)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_period_first", [True, False])
 def test_the_period_of_the_cluster_applies_to_projects_from_before_and_after_it(site, is_period_first):
     steps = [site.set_period, lambda: accepted(site.group.propose(site.leader.name, site.group.create("atlas")))]
@@ -127,6 +130,7 @@ def test_the_period_of_the_cluster_applies_to_projects_from_before_and_after_it(
     site.group.run_until(lambda: site.leader.node.store.read_removed_records_summary("atlas"), 2 * PERIOD)
 
 
+@pytest.mark.slow
 def test_a_period_of_its_own_applies_to_a_project_that_had_none(site):
     site.group.run(PERIOD)
     inputs = {"period_ms": int(PERIOD * 1000), "allow_short": True}
@@ -135,6 +139,7 @@ def test_a_period_of_its_own_applies_to_a_project_that_had_none(site):
     site.group.run_until(lambda: site.leader.node.store.read_removed_records_summary(DEFAULT_PROJECT), 2 * PERIOD)
 
 
+@pytest.mark.slow
 def test_records_stay_for_the_period_and_then_the_project_comes_to_rest(site):
     site.set_period()
     sent = site.group.load(site.leader.name)
@@ -182,6 +187,7 @@ def sink_of_another_node(site, is_broken):
     site.missing_sinks = ["slurp"] * is_broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "said"),
     [
@@ -204,6 +210,7 @@ def test_removal_waits_and_says_why(site, fault, said):
     assert site.sink.seqs == set(range(1, site.leader.node.store.read_project_head(DEFAULT_PROJECT).seq + 1))
 
 
+@pytest.mark.slow
 def test_a_leader_without_an_archive_removes_nothing_that_must_be_archived(site):
     site.has_archive = False
     for host in site.group.live():

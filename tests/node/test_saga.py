@@ -208,6 +208,7 @@ def slow(way: Way, seconds: float) -> None:
     way.delay = lambda call: seconds if call.method == "POST" else 0.005
 
 
+@pytest.mark.slow
 def test_a_late_call_of_a_replaced_leader_is_refused() -> None:
     """The call was sent before the node was cut off. When it arrives, a new leader has already provisioned and reverted
     the asset."""
@@ -231,6 +232,7 @@ def test_a_late_call_of_a_replaced_leader_is_refused() -> None:
         check_effects(made, "provision", "revert")
 
 
+@pytest.mark.slow
 def test_what_is_on_hold_can_be_taken_back() -> None:
     with town(7) as made:
         made.request("provision")
@@ -241,6 +243,7 @@ def test_what_is_on_hold_can_be_taken_back() -> None:
         check_effects(made, "provision", "revert")
 
 
+@pytest.mark.slow
 def test_two_leaders_send_the_same_request() -> None:
     """The old leader's request arrives first. Both requests name the same effect."""
     with town(5) as made:

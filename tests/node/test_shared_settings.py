@@ -42,6 +42,7 @@ def digests(home, table, content):
     return SettingDigests(config.load_config(home / "tried.toml"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("one", "other", "differing"),
     [

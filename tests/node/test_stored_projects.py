@@ -98,6 +98,7 @@ def slow_down_loads(node, monkeypatch):
     evict_all(node.machine)
 
 
+@pytest.mark.slow
 def test_slow_loads_hold_up_no_other_project_and_cause_no_election(monkeypatch):
     with Group(1, pace=NodeIntervals(loaded_rows_per_slice=1)) as group:
         leader = group.leading()
@@ -121,6 +122,7 @@ def test_slow_loads_hold_up_no_other_project_and_cause_no_election(monkeypatch):
         assert {host.raft.term for host in group.live()} == {term}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("earlier_messages", [0, MESSAGES_IN_FLIGHT_MAX + BUSY_MESSAGES])
 def test_a_forwarded_step_does_not_wait_while_the_leader_loads_another_project(monkeypatch, earlier_messages):
     with Group(1, pace=NodeIntervals(loaded_rows_per_slice=1)) as group:

@@ -106,6 +106,7 @@ def test_a_jump_under_a_running_leader_is_a_gap_also_after_the_clocks_are_accept
     assert not single.has_removed and single.problem
 
 
+@pytest.mark.slow
 def test_a_clock_that_is_corrected_after_a_wrong_boot_removes_nothing_and_writes_go_on(single):
     single.boot(ahead=3_600)
     single.group.run(2.0)
@@ -121,6 +122,7 @@ def test_a_clock_that_is_corrected_after_a_wrong_boot_removes_nothing_and_writes
     single.group.run_until(lambda: single.has_removed, 3 * PERIOD)
 
 
+@pytest.mark.slow
 def test_an_idle_cluster_needs_nobody_after_a_restart(single):
     single.group.run(0.8 * PERIOD)
     single.boot(down=0.1)
@@ -128,6 +130,7 @@ def test_an_idle_cluster_needs_nobody_after_a_restart(single):
     assert single.problem is None
 
 
+@pytest.mark.slow
 def test_a_change_of_leader_leaves_no_gap_that_matters():
     with make_group(3) as group:
         site = Site(group)
@@ -137,6 +140,7 @@ def test_a_change_of_leader_leaves_no_gap_that_matters():
         assert site.problem is None
 
 
+@pytest.mark.slow
 def test_a_node_that_boots_on_a_low_disk_still_removes_old_records(single):
     single.group.leading().free_bytes = 0
     single.boot()

@@ -63,6 +63,7 @@ def refusal(group: Group, name: str) -> Code | None:
     return answer.code if isinstance(answer, Refused) else None
 
 
+@pytest.mark.slow
 def test_callers_of_any_node_get_on_although_the_leader_has_no_license(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(unfit_leader, "UNLICENSED_SECONDS", 2.0)
     holders = set[str]()
@@ -117,6 +118,7 @@ def test_the_next_member_is_asked_if_one_cannot_take_over() -> None:
     assert asked == ["n2", "n3", "n2"]
 
 
+@pytest.mark.slow
 def test_leadership_stays_while_all_disks_are_low_and_moves_to_the_first_with_room(monkeypatch):
     monkeypatch.setattr(unfit_leader, "FULL_DISK_RETRY_SECONDS", 1.0)
     with Group(1) as group:

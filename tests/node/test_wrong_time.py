@@ -57,6 +57,7 @@ def _quickly_believed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(skew, "JUMP_WAIT_SECONDS_MAX", BELIEVED_SECONDS)
 
 
+@pytest.mark.slow
 def test_nothing_is_stamped_while_all_clocks_are_ahead_for_a_moment(group: Group) -> None:
     accepted(create(group, "before"))
     term = group.leading().term()
@@ -69,6 +70,7 @@ def test_nothing_is_stamped_while_all_clocks_are_ahead_for_a_moment(group: Group
     assert group.leading().term() == term, "no clock was further off than the others"
 
 
+@pytest.mark.slow
 def test_clocks_that_stay_as_they_are_set_are_believed(group: Group) -> None:
     accepted(create(group, "before"))
     set_clocks(group, 8 * HOUR_US)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from chaos.workload.solo import next_build, next_chart, the_chart
 from cluster.proposals.chart_support import encode_supported_charts, member_supports_chart
 from cluster.raft import wire
@@ -21,6 +23,7 @@ def others(group: Group, *besides: NodeHost) -> list[NodeHost]:
     return [host for host in group.live() if host not in besides]
 
 
+@pytest.mark.slow
 def test_nodes_get_another_chart_one_by_one_and_without_a_stop(group: Group, leader: NodeHost) -> None:
     """Each build judges by the old chart until the activation, and by the new one after it. Until then, the old build
     may come back."""
@@ -51,6 +54,7 @@ def test_nodes_get_another_chart_one_by_one_and_without_a_stop(group: Group, lea
     group.converge()
 
 
+@pytest.mark.slow
 def test_a_chart_is_not_activated_while_a_member_is_unreachable(group: Group) -> None:
     for name in group.names:
         restart(group, name, next_build())
@@ -88,6 +92,7 @@ def test_what_a_hello_says_about_a_build() -> None:
     assert len(encode_supported_charts(many)) <= wire.NAME_CHARS_MAX
 
 
+@pytest.mark.slow
 def test_a_build_without_the_chart_only_stores_entries_and_votes_until_it_is_replaced() -> None:
     with Group(133) as group:
         leader = group.leading()
@@ -115,6 +120,7 @@ def test_a_build_without_the_chart_only_stores_entries_and_votes_until_it_is_rep
         assert odd.node.machine.project("atlas") is not None
 
 
+@pytest.mark.slow
 def test_a_build_without_the_chart_applies_nothing_at_its_start(group: Group, leader: NodeHost) -> None:
     """Its log and its commit index reach further than its state."""
     odd = others(group, leader)[0]
@@ -128,6 +134,7 @@ def test_a_build_without_the_chart_applies_nothing_at_its_start(group: Group, le
     assert odd.raft.commit_index > applied.index and odd.node.machine.position == applied
 
 
+@pytest.mark.slow
 def test_a_build_without_the_chart_leads_only_to_hand_over(group: Group, leader: NodeHost) -> None:
     """It may be the only one with the newest committed entry. Meanwhile it asks no outside system."""
     odd = with_other_build(group, others(group, leader)[0].name)
@@ -150,6 +157,7 @@ def test_a_hand_over_goes_to_a_member_that_has_the_chart(group: Group, leader: N
     group.run_until(able.is_leader, 1.0)
 
 
+@pytest.mark.slow
 def test_no_node_answers_if_every_build_lacks_the_chart(group: Group, leader: NodeHost) -> None:
     for name in group.names:
         with_other_build(group, name)

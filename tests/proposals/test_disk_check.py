@@ -42,6 +42,7 @@ def writes_of(host: NodeHost) -> list[bool]:
 # --- slow -------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_a_leader_with_a_stalled_disk_answers_local_reads_and_refuses_proposals(group: Group) -> None:
     old = group.leading()
     accepted(group.propose(old.name, group.create("atlas")))
@@ -160,6 +161,7 @@ def test_if_all_disks_are_full_leadership_moves_rarely_and_proposals_are_refused
     assert code_of(group.propose(group.others(leader)[0].name, group.create("atlas"))) is Code.DISK_LOW
 
 
+@pytest.mark.slow
 def test_low_disks_take_repairs_also_among_other_steps_and_take_everything_once_there_is_room(group: Group) -> None:
     name = group.leading().name
     accepted(group.propose(name, group.create("atlas")))

@@ -329,6 +329,7 @@ async def test_an_order_to_accept_the_clocks_waits_while_others_are_refused(lead
     assert not order.done() and leader.proposals.has_accept_clocks_command()
 
 
+@pytest.mark.slow
 async def test_a_full_queue_refuses_proposals_and_drops_expired_ones(leader: Leader) -> None:
     item = leader.stale()
     crowd = await leader.ask(*[item] * QUEUE_ITEMS_MAX, within=1.0)
@@ -380,6 +381,7 @@ async def test_what_comes_in_one_request_stays_in_order_whoever_signed_it(leader
     assert (await projects(leader))[-2:] == ["first", "second"]
 
 
+@pytest.mark.slow
 async def test_a_flood_makes_short_entries_only_while_there_are_light_callers(leader: Leader) -> None:
     _ = await leader.ask(*(leader.created(f"pam-{number}") for number in range(4 * EVALUATED_PER_TICK_MAX)))
     assert len(await projects(leader)) == EVALUATED_PER_TICK_MAX

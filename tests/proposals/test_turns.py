@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
+import pytest
+
 from chaos.workload.solo import Solo, the_chart
 from cluster.node.forwarder import SUBMIT_OR_DEFER_CALL, LeaderChannel
 from cluster.proposals.turns import TURN_TIMEOUT_SECONDS, TurnScheduler, may_need_turn
@@ -18,6 +20,7 @@ AGENTS = 12
 FAR = 1_000.0
 
 
+@pytest.mark.slow
 def test_callers_of_one_project_are_accepted_equally_often_through_all_nodes(group: Group, leader: NodeHost) -> None:
     """Each asks again at once, as the SDK does, with the HEAD that its last answer named."""
     head = leader.node.machine.project("default").state_hash  # type: ignore[union-attr]

@@ -289,6 +289,7 @@ async def test_agents_are_asked_at_once_about_a_new_election(street: Street) -> 
         assert street.hosts() == ["ada"], "the old question is not repeated"
 
 
+@pytest.mark.slow
 async def test_agents_are_asked_only_while_a_role_is_open(street: Street) -> None:
     street.register("ada", "bob")
     street.form("lead", optional=["ux"])
@@ -312,6 +313,7 @@ async def test_agents_are_asked_only_while_a_role_is_open(street: Street) -> Non
         assert street.hosts() == [], "the council is seated"
 
 
+@pytest.mark.slow
 async def test_after_the_deadline_no_agent_is_asked_and_one_line_is_logged(street: Street) -> None:
     street.register("ada")
     street.form("lead", "build", within_s=45)
@@ -384,6 +386,7 @@ async def test_an_agent_of_other_projects_gets_no_offer(street: Street) -> None:
 # --- when agents fail -------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", [is_broken, is_gone])
 async def test_a_failing_agent_does_not_delay_the_others(street: Street, way: Behaviour) -> None:
     street.register("ada", "bob", "cy")
@@ -602,6 +605,7 @@ async def test_one_missing_answer_does_no_harm(street: Street) -> None:
         assert street.is_present("ada")
 
 
+@pytest.mark.slow
 async def test_a_check_does_not_overwrite_a_newer_report_of_the_agent(street: Street) -> None:
     async def speaks_first(call: OutboundCall) -> Reply:
         street.register("ada", status="busy")
@@ -615,6 +619,7 @@ async def test_a_check_does_not_overwrite_a_newer_report_of_the_agent(street: St
     assert held is not None and held.body["status"] == "busy" and street.provider.counts["renewed"] == 0
 
 
+@pytest.mark.slow
 async def test_an_agent_with_a_key_reports_its_own_presence(street: Street) -> None:
     told = {"name": "alice", "endpoint": "http://alice.agents.test:9000"}
     street.solo.fact("agent", street.solo.principals["alice"], told)

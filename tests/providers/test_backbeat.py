@@ -84,6 +84,7 @@ async def test_a_finished_phase_opens_no_window(band: Band) -> None:
     assert band.provider.problem is not None and "2 late" in band.provider.problem
 
 
+@pytest.mark.slow
 async def test_a_restarted_pulse_is_accepted_after_its_old_count_has_expired(band: Band) -> None:
     await band.hear(frame(band, 900))
     await band.pass_ms(2 * BEAT_MS - 2 * PACE_MS)
@@ -189,6 +190,7 @@ def known(body: facts.BeatFact, left_ms: int) -> StoredFact:
     return StoredFact("beat", "backbeat", NOW - 5, 0, NOW + left_ms, msgspec.to_builtins(body), "p", "d")
 
 
+@pytest.mark.slow
 @given(BODIES, BODIES, st.integers(-2, 2))
 def test_an_accepted_frame_is_later_or_follows_an_expired_one(
     body: facts.BeatFact, on_record: facts.BeatFact, left_ms: int
@@ -201,6 +203,7 @@ def test_an_accepted_frame_is_later_or_follows_an_expired_one(
     assert (reason is None) == (body.deadline_at > NOW and (later or left_ms <= 0))
 
 
+@pytest.mark.slow
 @given(st.lists(BODIES, max_size=30))
 def test_the_beat_index_only_increases_in_any_order_of_frames(heard: list[facts.BeatFact]) -> None:
     held: StoredFact | None = None
@@ -218,6 +221,7 @@ def test_the_beat_index_only_increases_in_any_order_of_frames(heard: list[facts.
 CLASSES = ("plan", "work", "review", "reverb")
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(
     st.sampled_from(BEAT_PHASES),

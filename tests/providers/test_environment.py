@@ -360,6 +360,7 @@ async def test_a_change_of_health_counts_after_several_equal_checks(house: House
     assert house.said("health")[-1] == {"status": "amber", "detail": "\xfcber 90"}
 
 
+@pytest.mark.slow
 async def test_alternating_health_keeps_the_earlier_status(house: House) -> None:
     house.standing("atlas")
     looks = count()
@@ -373,6 +374,7 @@ async def test_alternating_health_keeps_the_earlier_status(house: House) -> None
     assert {said["status"] for said in house.said("health")} == {"green"}
 
 
+@pytest.mark.slow
 async def test_changing_details_do_not_cause_an_entry_at_every_check(house: House) -> None:
     house.standing("atlas")
     looks = count()

@@ -135,6 +135,7 @@ async def test_a_token_becomes_a_fact_and_is_not_stored_itself(office: Office) -
     assert SECRET.encode() not in written and b"eyJ" not in written, "a secret or a token is in the log"
 
 
+@pytest.mark.slow
 async def test_a_license_is_renewed_after_about_two_thirds_of_its_lifetime(office: Office) -> None:
     await office.run(600)
     asked = office.asked_at()
@@ -212,6 +213,7 @@ def test_an_invalid_order_does_not_change_the_simulator(office: Office) -> None:
 # --- missing answers --------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "outage",
     [
@@ -252,6 +254,7 @@ async def test_an_outage_after_a_refusal_promises_no_grace_period(office: Office
     assert office.provider.problem.endswith("the license remains suspended")
 
 
+@pytest.mark.slow
 async def test_the_wait_between_attempts_increases(office: Office) -> None:
     office.authority.update_behaviour({"outage": "silence"})
     await office.run(300)
@@ -327,6 +330,7 @@ async def test_a_denial_applies_at_once_and_a_new_license_ends_it(office: Office
     assert office.license == "ACTIVE" and office.provider.problem is None
 
 
+@pytest.mark.slow
 async def test_grace_starts_once_at_the_end_of_a_license(office: Office) -> None:
     await office.run(5)
     office.authority.update_behaviour({"status": "expired"})

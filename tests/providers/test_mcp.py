@@ -98,6 +98,7 @@ async def test_a_tool_is_red_after_the_first_probe_that_finds_a_change(bench: Be
     assert bench.green
 
 
+@pytest.mark.slow
 async def test_an_unstable_server_stays_red_and_does_not_fill_the_log(bench: Bench) -> None:
     down: list[Answers] = [
         UnreachableError("refused"),
@@ -111,6 +112,7 @@ async def test_an_unstable_server_stays_red_and_does_not_fill_the_log(bench: Ben
     assert len(bench.facts) == 1, "why it is red may change as it likes"
 
 
+@pytest.mark.slow
 async def test_slow_changes_cause_at_most_two_facts_per_dwell_time(bench: Bench) -> None:
     """The server is up exactly for the dwell time, and then down for one probe."""
     up: list[Answers] = [OLD] * (DWELL_S // LOOK_S + 1)
@@ -126,6 +128,7 @@ async def test_without_a_dwell_time_a_tool_is_green_at_once(monkeypatch: pytest.
     assert bench.green and len(bench.facts) == 1
 
 
+@pytest.mark.slow
 async def test_a_fact_is_renewed_at_two_thirds_of_its_life(bench: Bench) -> None:
     await bench.run(DWELL_S + 1)
     first = bench.facts[-1]
@@ -135,6 +138,7 @@ async def test_a_fact_is_renewed_at_two_thirds_of_its_life(bench: Bench) -> None
     assert bench.facts[-1].observed_at - first.observed_at in range(LIFE_S * 2000 // 3, LIFE_S * 2000 // 3 + 6_000)
 
 
+@pytest.mark.slow
 async def test_a_red_fact_is_renewed_with_the_newest_reason(bench: Bench) -> None:
     for reason in ("first", "second", "third"):
         bench.answers = UnreachableError(reason)
@@ -164,6 +168,7 @@ async def test_a_tool_with_an_expired_fact_needs_the_dwell_time_again(bench: Ben
     assert bench.green
 
 
+@pytest.mark.slow
 async def test_no_fact_is_reported_while_outbound_traffic_is_blocked(bench: Bench) -> None:
     await bench.run(DWELL_S + 1)
     bench.answers = OutboundBlocked("mcp: the license ran out")

@@ -32,6 +32,7 @@ async def look(url: str, token: str = "") -> McpServerInfo:
         await sockets.close()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("as_json", [True, False], ids=["json", "sse"])
 @pytest.mark.parametrize("stateless", [True, False], ids=["stateless", "stateful"])
 async def test_modern_and_older_servers_give_their_name_version_and_tools(stateless: bool, as_json: bool) -> None:

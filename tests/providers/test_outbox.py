@@ -310,6 +310,7 @@ async def test_a_project_that_the_sink_has_deleted_does_not_block_others() -> No
         assert await works.provider.skip_refused_record("apollo", 1, "root") is None
 
 
+@pytest.mark.slow
 async def test_a_refused_record_blocks_only_its_own_project_and_is_reported(works: Works) -> None:
     works.create("apollo", "gemini")
     works.toggle("apollo", 3)
@@ -400,6 +401,7 @@ async def test_a_conflict_counts_as_delivered_only_if_it_is_about_the_same_recor
     assert works.store.read_delivered_seq("bubble", "apollo") == 1
 
 
+@pytest.mark.slow
 async def test_the_numbers_of_records_in_flight_and_without_a_note_are_limited(works: Works) -> None:
     names = [f"p{number:03}" for number in range(40)]
     works.create(*names)

@@ -43,6 +43,7 @@ async def test_a_successful_task_sets_its_next_time() -> None:
     assert desk.pool.problem is None
 
 
+@pytest.mark.slow
 async def test_a_task_that_fails_for_a_day_is_still_retried() -> None:
     desk = Desk()
     desk.error = ProviderTaskError("no")

@@ -26,6 +26,7 @@ def test_a_leader_that_hears_no_majority_steps_down_within_an_election_timeout(n
         assert leader.raft.role is not Role.LEADER
 
 
+@pytest.mark.slow
 def test_a_leader_that_hears_a_bare_majority_keeps_leading() -> None:
     with Cluster(2, nodes=5, latency=QUICK) as group:
         leader = group.settled()

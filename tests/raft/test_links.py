@@ -236,6 +236,7 @@ links = st.integers(0, 3)
 steps = st.lists(st.tuples(st.just("read"), links, st.integers(1, 60)) | st.tuples(st.just("lost"), links, st.just(0)))
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(steps)
 def test_each_link_delivers_a_prefix_and_nothing_after_it_is_replaced(steps: list[tuple[str, int, int]]) -> None:
@@ -355,6 +356,7 @@ async def test_a_peer_that_starts_later_is_found(arrive: Arrive) -> None:
     await again.notes.until_seen("connected", "n2")
 
 
+@pytest.mark.slow
 async def test_a_member_whose_name_is_not_resolved_yet_is_tried_again(
     arrive: Arrive, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -376,6 +378,7 @@ async def test_a_member_whose_name_is_not_resolved_yet_is_tried_again(
     assert away == []
 
 
+@pytest.mark.slow
 async def test_a_link_comes_back_while_dns_is_silent(arrive: Arrive) -> None:
     n1, n2 = await arrive("n1"), await arrive("n2")
     n2.transport._addresses["n1"] = ("n1.test", n1.port.port)
@@ -388,6 +391,7 @@ async def test_a_link_comes_back_while_dns_is_silent(arrive: Arrive) -> None:
         await n2.notes.until_seen("connected", "n1", times=2)
 
 
+@pytest.mark.slow
 async def test_a_silent_address_does_not_hide_the_next_one(arrive: Arrive) -> None:
     n1, n2 = await arrive("n1"), await arrive("n2")
     n2.transport._addresses["n1"] = ("n1.test", n1.port.port)

@@ -52,6 +52,7 @@ def test_a_peer_cannot_inject_a_command(group: Cluster, leader: OurHost, followe
     assert not any(b"injected" in command for command, _, _ in leader.log())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("term", [2**40, 2**64])
 @pytest.mark.parametrize("kind", ["stale_term", "request_vote", "append_entries"])
 def test_an_impossible_term_is_not_adopted(kind: str, term: int) -> None:
@@ -228,6 +229,7 @@ def test_a_request_to_campaign_expires_after_an_election_timeout(group: Cluster)
     assert group.leader() is leader
 
 
+@pytest.mark.slow
 def test_a_node_that_was_cut_off_does_not_depose_the_leader_on_its_return(group: Cluster) -> None:
     leader, away = group.elected(), group.others(group.elected())[0]
     term = group.highest_term()

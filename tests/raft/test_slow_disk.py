@@ -76,6 +76,7 @@ def test_a_node_notices_the_end_of_a_sync_without_a_signal(group: Cluster, leade
     group.run_until(lambda: slow.state() == [b"a"], 1.0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [0.03, 0.2, 0.4])
 def test_a_leader_with_a_slow_disk_keeps_leading(group: Cluster, leader: OurHost, seconds: float) -> None:
     """Every sync is slow, but heartbeats and commits go on."""
@@ -259,6 +260,7 @@ def test_a_failed_sync_is_never_tried_again(group: Cluster, leader: OurHost, sec
     group.run_until(lambda: b"x" in group.acknowledged())
 
 
+@pytest.mark.slow
 def test_a_node_starts_normally_on_a_slow_disk(group: Cluster, leader: OurHost) -> None:
     """A start writes and syncs a boot counter. That sync ends before the node takes part."""
     slow = group.others(leader)[0]

@@ -51,6 +51,7 @@ def catch_up(group, leader, follower, seconds):
     group.run_until(lambda: follower.raft.applied_index == leader.raft.last_index, seconds)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_rejoining", [False, True])
 @pytest.mark.parametrize(
     ("rate", "round_trip", "count", "size"),
@@ -72,6 +73,7 @@ def test_each_entry_is_sent_once(group, leader, follower, rate, round_trip, coun
     assert leader.is_leader() and group.highest_term() == term
 
 
+@pytest.mark.slow
 def test_heartbeats_pass_between_the_batches(group, leader, follower):
     group.cut(leader.name, follower.name)
     commit(group, leader, 100, 10_000)
@@ -80,6 +82,7 @@ def test_heartbeats_pass_between_the_batches(group, leader, follower):
     assert max(later - earlier for earlier, later in pairwise(lane.arrivals)) < 0.8 * group.timing.election_max
 
 
+@pytest.mark.slow
 def test_small_appends_do_not_make_the_batches_grow(group, leader, follower):
     for _ in range(20):
         commit(group, leader, 1, 10)
@@ -89,6 +92,7 @@ def test_small_appends_do_not_make_the_batches_grow(group, leader, follower):
     assert max(later - earlier for earlier, later in pairwise(lane.arrivals)) < 0.8 * group.timing.election_max
 
 
+@pytest.mark.slow
 def test_batches_grow_on_a_fast_link_with_long_round_trips(group, leader, follower):
     group.cut(leader.name, follower.name)
     total = commit(group, leader, 150, 16_000)
@@ -104,6 +108,7 @@ def test_a_leader_whose_majority_needs_the_slow_follower_stays(group, leader, fo
     assert leader.is_leader() and group.highest_term() == term
 
 
+@pytest.mark.slow
 def test_the_least_bandwidth_of_the_manual_carries_the_largest_entries(group, leader):
     term = leader.term()
     for follower in group.others(leader):
@@ -119,6 +124,7 @@ def test_a_leader_whose_own_link_is_slow_is_replaced(group, leader):
     group.run_until(lambda: group.leader() in group.others(leader), 3.0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_rejoining", [False, True])
 def test_entries_that_a_follower_has_dropped_are_sent_again(group, leader, follower, is_rejoining, monkeypatch):
     if is_rejoining:

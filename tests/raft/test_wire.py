@@ -198,6 +198,7 @@ def feed(*pieces: bytes, limit: int) -> list[bytes]:
     return [found for piece in pieces for found in reader.feed_and_yield_frames(piece)]
 
 
+@pytest.mark.slow
 @given(st.lists(st.binary(max_size=40), max_size=8), st.lists(st.integers(0, 400), max_size=8))
 def test_a_stream_gives_the_same_documents_however_it_is_split(documents: list[bytes], cuts: list[int]) -> None:
     stream = b"".join(struct.pack(">I", len(each)) + each for each in documents)

@@ -25,6 +25,7 @@ def broken(released: Part, today: Part) -> Iterator[str]:
         yield from (f"`{subject}` now {line}" for line in sorted(now - was) if line.startswith(NEEDS))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", PARTS)
 def test_the_release_still_holds(part: str) -> None:
     released = recorded(part)

@@ -17,6 +17,7 @@ def logs():
     return read_logs(SAMPLE)
 
 
+@pytest.mark.slow
 def test_the_sample_has_its_recorded_results(logs):
     assert logs
     differences = [str(difference) for log in logs if (difference := first_difference(log))]

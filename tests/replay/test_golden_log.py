@@ -41,6 +41,7 @@ def test_the_recorded_log_comes_to_the_recorded_bytes(version: Path) -> None:
     assert solo.machine.cluster_hash == expected["cluster_hash"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", RECORDED, ids=lambda path: path.name)
 def test_a_recorded_cluster_goes_on_under_the_present_chart(version: Path) -> None:
     solo, build = replayed(version), packaged_chart()

@@ -17,6 +17,8 @@ from swoosh import catalog
 from tests.replay.comparison.logs import released_charts
 from tests.replay.rules import CORE
 
+pytestmark = pytest.mark.slow
+
 
 def list_pairs():
     """List each current rule with each type of inputs that a statechart gives it."""

@@ -90,6 +90,7 @@ def test_a_child_starts_on_the_event_loop_of_a_node(tmp_path):
         assert runner.run(child.run(b"sent")).stdout == b"sent"
 
 
+@pytest.mark.slow
 def test_our_python_ignores_the_modules_in_its_working_directory(tmp_path):
     for name in ("cluster", "click", "runpy"):
         (tmp_path / f"{name}.py").write_text("raise SystemExit('a module of the user has run')")

@@ -38,6 +38,7 @@ def test_the_snapshot_check_does_not_begin_if_its_node_was_killed_during_its_sta
     assert (ended.returncode, ended.stderr) == (1, "the node that asked for this check has ended\n")
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has this priority")
 def test_a_program_run_when_idle_gives_way_from_its_first_line(tmp_path: Path) -> None:
     (tmp_path / "asks.py").write_text(

@@ -98,6 +98,7 @@ finally:
     assert said["next"] == "docs/troubleshooting.md#a-node-does-not-start"
 
 
+@pytest.mark.slow
 def test_the_text_of_a_fatal_fault_is_redacted() -> None:
     program = """
 from cluster.runtime import exits
@@ -125,6 +126,7 @@ def test_replaced_functions_get_all_arguments_and_the_caller_does_not_continue()
     assert told == [(ExitCode.DISK, "no space", {"path": "store"}), ("why", {"index": 7})]
 
 
+@pytest.mark.slow
 def test_a_restart_runs_the_same_command_in_the_same_process() -> None:
     program = """
 import os, sys

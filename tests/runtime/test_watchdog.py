@@ -42,6 +42,7 @@ def start(folder, way, script, lines, **variables):
     return parent
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("way", "is_macos"), [("stopping", False), ("stopping", True), ("untold", False)])
 def test_grandchildren_and_servers_in_other_sessions_end(tmp_path, way, is_macos):
     script = f"sleep 600 & {DETACHED} & wait"

@@ -89,6 +89,7 @@ def filled(unit: str) -> str:
     return unit * (limits.BODY_BYTES_MAX // len(unit))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unit", WORST)
 def test_the_worst_pattern_on_the_worst_text_takes_a_limited_time(unit: str) -> None:
     """The widest allowed pattern, which fails at the last character. The time limit is a hundred times the normal time,
@@ -111,6 +112,7 @@ def test_no_built_in_pattern_takes_long_on_its_own_beginning_repeated(prefix: st
     assert time.process_time() - begun < 20.0
 
 
+@pytest.mark.slow
 @given(st.text(alphabet="acme[]{}()|*+?^$\\.,-0123456789dws \n", max_size=24))
 def test_any_text_is_a_pattern_or_refused(pattern: str) -> None:
     try:

@@ -210,6 +210,7 @@ def test_every_inserted_secret_is_found_and_removed(planting: tuple[Any, str]) -
     assert SCANNER.scan(document) == SCANNER.scan(json.loads(json.dumps(document)))
 
 
+@pytest.mark.slow
 @given(JSON)
 def test_redaction_keeps_the_shape(document: Any) -> None:
     clean, places = SCANNER.redact(document)

@@ -103,6 +103,7 @@ def simulate(steps, **plan):
         assert violation is None, "\n".join([*simulation.result(violation, 0).events[-30:], str(violation)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keep_entries", [10_000, 2], ids=["from the log", "from a snapshot"])
 def test_a_member_that_missed_the_seal_gets_it_from_the_new_nodes(keep_entries):
     def steps(s):
@@ -124,6 +125,7 @@ def test_a_member_that_missed_the_seal_gets_it_from_the_new_nodes(keep_entries):
     simulate(steps, keep_entries=keep_entries)
 
 
+@pytest.mark.slow
 def test_a_leader_of_the_old_members_applies_and_answers_nothing_after_the_seal():
     """Two old members hold the seal without knowing that it is committed. They elect a leader, which appends."""
 
@@ -170,6 +172,7 @@ def test_a_seal_that_was_not_committed_starts_nobody():
     simulate(steps)
 
 
+@pytest.mark.slow
 def test_a_removed_node_that_returns_learns_only_of_its_removal():
     def steps(s):
         gone, staying = s.followers
@@ -193,6 +196,7 @@ def test_a_removed_node_that_returns_learns_only_of_its_removal():
     simulate(steps)
 
 
+@pytest.mark.slow
 def test_a_removed_node_hands_out_the_seal_until_a_majority_of_the_new_ones_has_it():
     def steps(s):
         seal = s.prepare(["n1", "n2", "n3"])
@@ -212,6 +216,7 @@ def test_a_removed_node_hands_out_the_seal_until_a_majority_of_the_new_ones_has_
     simulate(steps, nodes=1)
 
 
+@pytest.mark.slow
 def test_a_node_that_never_catches_up_prevents_only_the_seal():
     def steps(s):
         seal = s.prepare(["n0", "n1", "n2"])
@@ -282,6 +287,7 @@ def test_members_change_under_random_faults():
     assert result.violation is None and result.told["MEMBER_CHANGE_FINISHED"]
 
 
+@pytest.mark.slow
 def test_a_new_node_catches_up_although_each_batch_takes_long(monkeypatch):
     send = PeerHttp.send
 

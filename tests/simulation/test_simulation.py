@@ -73,6 +73,7 @@ def test_a_planted_bug_is_found_by_its_directed_test() -> None:
 # --- plans ------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seed", [pytest.param(each, marks=pytest.mark.extended if each % 4 else ()) for each in range(20)]
 )

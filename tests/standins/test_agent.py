@@ -233,6 +233,7 @@ async def test_a_malformed_opportunity_is_refused(there: Whoosh, document: Any) 
 # --- missing answers --------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "pause"),
     [

@@ -44,6 +44,7 @@ def played(score: BackbeatSimulationSettings, beats_played: int = 30) -> list[Be
     return list(islice(generate_beat_phases(score, START_MS), beats_played * len(BEAT_PHASES)))
 
 
+@pytest.mark.slow
 @given(SCORES)
 def test_time_has_no_gaps_and_the_tempo_moves_by_a_tenth_at_most(score: BackbeatSimulationSettings) -> None:
     music = played(score)

@@ -103,6 +103,7 @@ def test_a_change_stays_in_memory_until_it_is_stored(monkeypatch):
     assert "a" not in solo.stored.cache
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "attempts"), [("", 0), ("word " * 400, 0), ("word " * 400 + "🙂", 0), ("", 4)], ids=range(4)
 )
@@ -180,6 +181,7 @@ async def assert_same_status_without_loading(solo, selector):
     assert (outline, solo.stored.cache.loads) == (whole, loads)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 async def test_random_steps_give_the_same_outcomes_hashes_and_status_if_nothing_stays_in_memory(seed):
     solo = StoredSolo()  # it compares the outcomes and hashes

@@ -132,6 +132,7 @@ def test_a_log_that_nobody_reads_does_not_hold_up_the_process(monkeypatch: pytes
     assert numbers == sorted(numbers, key=int)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "end",
     [

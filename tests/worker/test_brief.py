@@ -89,6 +89,7 @@ def test_a_task_without_a_usable_name_is_named_by_its_hash() -> None:
     assert len(long) < 80
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "why"),
     [
@@ -103,6 +104,7 @@ def test_a_brief_without_a_plan_gives_a_reason(text: str, why: str) -> None:
         parse_brief_plan(text)
 
 
+@pytest.mark.slow
 @given(TITLES)
 def test_task_names_are_valid_in_any_order(titles: list[str]) -> None:
     lines = [f"- [ ] {title}" for title in titles if title]
@@ -114,6 +116,7 @@ def test_task_names_are_valid_in_any_order(titles: list[str]) -> None:
     assert parse_brief_plan("\n".join(reversed(lines))) == plan
 
 
+@pytest.mark.slow
 def test_a_very_long_line_takes_linear_time() -> None:
     with pytest.raises(InvalidBriefPlan, match="has 700003 characters; write at most 4096"):
         parse_brief_plan("- [ ] one" + " " * 500_000 + "{#" * 100_000 + "\n- [ ] two {#second}\n- [ ] {#alone}")

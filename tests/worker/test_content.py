@@ -37,6 +37,7 @@ def hashed(*entries: ContentTreeEntry) -> str:
     return compute_content_hash(encode_tree(entries))
 
 
+@pytest.mark.slow
 @given(ENTRIES, st.randoms(use_true_random=False))
 def test_the_order_of_files_does_not_change_the_hash(entries: list[ContentTreeEntry], random: object) -> None:
     shuffled = list(entries)
@@ -44,12 +45,14 @@ def test_the_order_of_files_does_not_change_the_hash(entries: list[ContentTreeEn
     assert hashed(*shuffled) == hashed(*entries)
 
 
+@pytest.mark.slow
 @given(ENTRIES, ENTRIES)
 def test_only_equal_trees_have_equal_hashes(one: list[ContentTreeEntry], other: list[ContentTreeEntry]) -> None:
     same = {e[:3] for e in one} == {e[:3] for e in other}
     assert (hashed(*one) == hashed(*other)) is same
 
 
+@pytest.mark.slow
 @given(ENTRIES)
 def test_the_hashed_text_can_be_read_back(entries: list[ContentTreeEntry]) -> None:
     back = list(parse_tree_entries(encode_tree(entries)))
@@ -101,6 +104,7 @@ async def test_the_hash_does_not_depend_on_git(tmp_path: Path) -> None:
     assert await ingested(one, corpus) == await ingested(other, corpus)
 
 
+@pytest.mark.slow
 async def test_the_script_of_the_reference_page_finds_the_hash_of_a_checkout(tmp_path: Path) -> None:
     repository, corpus = made(tmp_path / "one"), Corpus(tmp_path / "corpus")
     found = await ingested(repository, corpus)

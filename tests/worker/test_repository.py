@@ -131,6 +131,7 @@ async def test_git_is_limited_to_the_allowed_protocols(tmp_path: Path) -> None:
 # --- bounds -----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bounds", "why"),
     [
@@ -201,6 +202,7 @@ async def test_hooks_and_filters_never_run(repository: Repository, tmp_path: Pat
     assert not trace.exists()
 
 
+@pytest.mark.slow
 async def test_submodules_are_listed_and_not_followed(repository: Repository, tmp_path: Path) -> None:
     inner = "1" * 40
     modules = repository.blob(b'[submodule "lib"]\n\tpath = lib\n\turl = ext::sh -c "touch ran"\n')
@@ -279,6 +281,7 @@ def test_links_within_the_tree_are_accepted(target: bytes) -> None:
     assert validation.find_symlink_problem(b"x/y/a", target) is None
 
 
+@pytest.mark.slow
 async def test_a_fetch_leaves_no_files(repository: Repository, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "temporary").mkdir()
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "temporary"))
@@ -286,6 +289,7 @@ async def test_a_fetch_leaves_no_files(repository: Repository, tmp_path: Path, m
     assert list((tmp_path / "temporary").iterdir()) == []
 
 
+@pytest.mark.slow
 async def test_a_git_lfs_pointer_is_named(repository: Repository, tmp_path: Path) -> None:
     pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 12345\n"
     repository.commit({"logo.png": pointer, "notes.md": "version https://git-lfs.github.com/ is a line in a pointer"})

@@ -146,6 +146,7 @@ async def test_the_agent_gets_no_files_and_no_terminal_outside_its_sandbox(rig, 
     assert not (offered.terminal or offered.fs.read_text_file or offered.fs.write_text_file)
 
 
+@pytest.mark.slow
 async def test_a_person_answers_one_permission_request_at_a_time(rig, monkeypatch):
     monkeypatch.setenv("SOME_TOKEN", "very-private-value")
 
@@ -222,6 +223,7 @@ async def test_each_field_of_a_form_is_a_question(rig):
     assert "does not fit" in asked[2].detail
 
 
+@pytest.mark.slow
 async def test_without_an_answer_the_run_ends_as_a_question_and_not_in_silence(rig):
     running = await rig.start(lambda agent: agent.may(**command("curl x\nGIVING UP: no")), seconds=60, silence=40)
     await rig.request()
@@ -306,6 +308,7 @@ async def test_an_agent_that_crashes_has_failed(rig, tmp_path):
     assert run.unavailable is None
 
 
+@pytest.mark.slow
 async def test_a_silent_agent_is_stopped(rig):
     async def turn(_):
         rig.clock.skips = True

@@ -273,6 +273,7 @@ def replaced(value, path, new):
     return copy
 
 
+@pytest.mark.slow
 @each_agent
 def test_no_value_in_an_event_is_fatal(name):
     lines = [line for case in ("work", "bad-key", "usage-limit") for line in recorded(name, case) if line[:2] == '{"']

@@ -74,6 +74,7 @@ def test_a_line_moves_with_the_edits_above_it():
     assert [map_line_number_through_edits(line, edits) for line in range(1, 6)] == [1, 4, 5, None, 6]
 
 
+@pytest.mark.slow
 async def test_a_line_inside_a_long_string_is_coloured_as_a_string(tmp_path, monkeypatch):
     (tmp_path / "pygments.py").write_text("raise SystemExit('a module of the project was run')")
     monkeypatch.chdir(tmp_path)

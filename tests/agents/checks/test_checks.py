@@ -27,6 +27,7 @@ async def passes(user, command, **rules):
     assert result.passed, result.text
 
 
+@pytest.mark.slow
 async def test_a_check_gets_all_files_of_its_commit_and_none_of_an_earlier_check(user):
     user.sh(f"echo out > .gitignore; mkdir lib; touch lib/a; {COMMIT} lib; git sparse-checkout set other")
     user.sh("git replace main $(git commit-tree -m other main~^{tree})")
@@ -34,6 +35,7 @@ async def test_a_check_gets_all_files_of_its_commit_and_none_of_an_earlier_check
     await passes(user, "test -e lib/a; test ! -e out; test ! -e ../conftest.py; test -z $(git config a.b)")
 
 
+@pytest.mark.slow
 async def test_a_cache_is_there_before_the_setup_until_a_check_fails(user):
     rules = {"caches": ("build/cache/", "build/cache/inner"), "setup": "mkdir -p build/cache; echo >> build/cache/runs"}
     await passes(user, "touch build/other", **rules)
@@ -54,6 +56,7 @@ async def test_a_cache_replaces_no_tracked_file_and_follows_no_link(user):
     assert list(outside.rglob("*")) == [outside / "cache"]
 
 
+@pytest.mark.slow
 async def test_a_check_that_is_stopped_leaves_no_half_written_cache(user):
     await passes(user, "mkdir out", caches=("out",))
     begun = user.folder / "begun"
@@ -66,6 +69,7 @@ async def test_a_check_that_is_stopped_leaves_no_half_written_cache(user):
     await passes(user, "test ! -e out", caches=("out",))
 
 
+@pytest.mark.slow
 async def test_the_whole_output_is_kept_under_its_hash(user):
     result = await checked(user, "seq 100; exit 3", setup="printf ready")
     kept = get_check_output_path(await user.home(), result.output).read_bytes()
@@ -110,6 +114,7 @@ sys.meta_path.append(Finder)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["path file", "import hook"])
 async def test_a_module_that_a_commit_lacks_is_not_taken_from_the_users_checkout(user, way):
     user.sh(f"mkdir src; touch src/other.py; echo .venv > .gitignore; {COMMIT} src; touch src/atlas.py")
@@ -122,6 +127,7 @@ async def test_a_module_that_a_commit_lacks_is_not_taken_from_the_users_checkout
     assert "No module named 'atlas'" in (await checked(user, command)).text
 
 
+@pytest.mark.slow
 async def test_included_links_to_the_projects_packages_lead_into_the_workspace(user):
     user.sh(f"echo node_modules | tee .gitignore > .worktreeinclude; mkdir lib; echo good > lib/a; {COMMIT} lib")
     user.sh("mkdir node_modules; ln -s $PWD/lib ../global; echo edited > lib/a")

@@ -202,6 +202,7 @@ async def user(tmp_path):
     return made
 
 
+@pytest.mark.slow
 async def test_an_edit_is_a_revision_and_after_the_end_a_new_brief(user):
     said = await user.starts(f"{PROSE}\n## Tasks\n- [ ] Also JSON\n{pem()}")
     assert "has changed" in said and "secret" in said and user.revisions == [2]
@@ -211,6 +212,7 @@ async def test_an_edit_is_a_revision_and_after_the_end_a_new_brief(user):
     assert user.revisions == [2, 1]
 
 
+@pytest.mark.slow
 async def test_going_back_to_the_first_text_of_an_ended_brief_is_a_new_brief(user):
     await user.starts("Write CSV.\n")
     user.board.story.does("op", "TASK_DROPPED", task=next(iter(user.board.tasks)), reason="enough")

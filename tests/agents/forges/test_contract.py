@@ -287,6 +287,7 @@ class Follower:
         return found
 
 
+@pytest.mark.slow
 async def test_no_change_is_missed_even_right_after_a_read_and_then_polls_are_empty(place):
     place.step_ms = 0
     forge = place.client()

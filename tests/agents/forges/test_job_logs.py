@@ -50,6 +50,7 @@ def test_of_a_job_at_gitlab_the_script_and_the_result_are_kept():
         assert extract_failed_gitlab_job_log(log) == "$ make test\nexpected 1, got 2\nERROR: Job failed: exit code 1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "error",
     [
@@ -73,6 +74,7 @@ def test_an_error_in_the_middle_of_a_long_step_is_found(error):
     )
 
 
+@pytest.mark.slow
 @given(st.lists(st.sampled_from(["", "ok", "FAILED one", "x" * 900, "error: " + "y" * 90])), st.integers(1_100, 3_000))
 def test_an_excerpt_fits_and_has_the_last_line(lines, chars):
     part = excerpt_log("\n".join([*lines * 9, "the end"]), chars)

@@ -292,6 +292,7 @@ async def test_a_clone_remembers_its_token_file_for_this_forge_only(user):
     assert "there is no token for other.example" in str(moved.why_not)
 
 
+@pytest.mark.slow
 async def test_without_the_forge_option_a_command_keeps_its_environment(user, monkeypatch):
     monkeypatch.setenv("GH_TOKEN", TOKEN)
     user.sh("git remote add origin https://github.com/team/atlas.git")

@@ -72,6 +72,7 @@ def test_ordinary_text_stays_as_it_is(text):
     assert sanitize_for_forge(text) == text
 
 
+@pytest.mark.slow
 @settings(max_examples=150)
 @given(st.lists(st.sampled_from(PIECES), max_size=12).map("".join))
 def test_nothing_is_left_to_act_on(text):

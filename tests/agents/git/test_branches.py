@@ -47,6 +47,7 @@ def story(tmp_path: Path, request: pytest.FixtureRequest) -> Story:
     return Story(tmp_path, cloned=request.param)
 
 
+@pytest.mark.slow
 async def test_a_former_owner_gets_a_kept_branch(story: Story) -> None:
     branches, mine, late = story.branches, await story.work("mine"), await story.work("late")
     await branches.publish_task_work("parser", mine)
@@ -60,6 +61,7 @@ async def test_a_former_owner_gets_a_kept_branch(story: Story) -> None:
     assert await story.earlier() == EarlierWork(mine, (beside,))
 
 
+@pytest.mark.slow
 async def test_the_owner_moves_other_work_from_the_tasks_branch_to_a_kept_one(story: Story) -> None:
     branches, mine, late = story.branches, await story.work("mine"), await story.work("late")
     await branches.publish_task_work("parser", late)
@@ -67,6 +69,7 @@ async def test_the_owner_moves_other_work_from_the_tasks_branch_to_a_kept_one(st
     assert await story.earlier() == EarlierWork(mine, (f"swoosh/kept/parser/{late[:12]}",))
 
 
+@pytest.mark.slow
 async def test_a_kept_branch_is_resumed_if_it_is_newer(story: Story) -> None:
     branches, first = story.branches, await story.work("first")
     second = await story.work("second", after=first)
@@ -75,6 +78,7 @@ async def test_a_kept_branch_is_resumed_if_it_is_newer(story: Story) -> None:
     assert await story.earlier() == EarlierWork(second, ())
 
 
+@pytest.mark.slow
 async def test_a_branch_that_somebody_has_checked_out_does_not_move(story: Story) -> None:
     branches, first = story.branches, await story.work("first")
     await branches.publish_task_work("parser", first)
@@ -129,6 +133,7 @@ async def test_the_address_of_a_remote_may_be_relative(tmp_path: Path) -> None:
     assert await read_repository_address(home._replace(remote="origin")) == story.repository.path.as_uri()
 
 
+@pytest.mark.slow
 async def test_large_files_are_sent_before_a_branch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """By a stand-in for Git LFS."""
     story = Story(tmp_path, cloned=True)

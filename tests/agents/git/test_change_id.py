@@ -25,6 +25,7 @@ def pair(user, change, before="true"):
     return tuple(user.sh(f"{start}; {change}; {COMMIT} after --allow-empty; git rev-parse HEAD~ HEAD").split())
 
 
+@pytest.mark.slow
 async def test_every_difference_gives_another_id(user):
     changes = [
         *(EDIT, EDIT.replace("new", "new "), EDIT.replace("new", r"new\\r"), EDIT.replace("20", "30"), "true"),
@@ -39,6 +40,7 @@ async def test_every_difference_gives_another_id(user):
         await compute_change_id(Git(user.top), pairs[0][0], "1" * 40)
 
 
+@pytest.mark.slow
 async def test_long_lines_are_hashed_whole_and_their_rest_is_never_read_as_a_line(user, monkeypatch):
     rests = ("diff --git a b", "@@ -1 +1 @@", "a" * 40, ":x", "x" * 300)
     pairs = [pair(user, f"echo '{'y' * 99}{rest}' > b") for rest in rests]
@@ -60,6 +62,7 @@ async def test_line_numbers_and_settings_do_not_matter(user, monkeypatch):
         assert await compute_change_id(Git(user.top), *each) == hashlib.sha256(b"swoosh/change/v1\n" + text).hexdigest()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("attributes", ["", "NEWS merge=union"])
 async def test_a_change_is_applied_and_reverted_without_its_neighbours(user, attributes):
     user.sh(f"echo '{attributes}' > .gitattributes")
@@ -86,6 +89,7 @@ def changelog(numbers, newest_first):
     return f"# Changelog\n{unreleased}\n## 1.0\n\n### Fixed\n\n- Old.\n".encode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("newest_first", [False, True])
 def test_any_entries_can_be_picked_or_reverted(newest_first):
     versions = [changelog(range(count), newest_first) for count in range(6)]

@@ -71,6 +71,7 @@ def site():
         yield made
 
 
+@pytest.mark.slow
 def test_one_comment_follows_the_brief_to_its_end_and_later_text_is_a_new_brief(site):
     site.open()
     site.follow(helpers=2)
@@ -91,6 +92,7 @@ def test_one_comment_follows_the_brief_to_its_end_and_later_text_is_a_new_brief(
     assert site.tasks.keys() == {first, verify, site.name} and site.goal.text == "Import them."
 
 
+@pytest.mark.slow
 def test_several_saves_are_one_revision_and_so_is_an_edit_while_the_helper_is_stopped(site):
     site.open()
     site.follow()
@@ -147,6 +149,7 @@ def test_an_issue_that_was_closed_before_the_helper_came_starts_when_it_is_reope
     assert site.goal.state == "OPEN"
 
 
+@pytest.mark.slow
 def test_the_comment_explains_an_edit_that_is_too_long_or_has_a_secret(site):
     site.open()
     site.follow()

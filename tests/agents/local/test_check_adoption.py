@@ -42,6 +42,7 @@ async def begin(folder, test="test ! -e broken", *, is_helper=False, outside=Fal
     return story, Merger(story.board("pam"), repository, story.clock, story.say, check_finder=finder)
 
 
+@pytest.mark.slow
 async def test_the_tests_of_one_task_guard_the_next_that_is_already_in_the_queue(tmp_path):
     story, merger = await begin(tmp_path)
     await story.work("trolley", {"broken": "yes"})
@@ -50,6 +51,7 @@ async def test_the_tests_of_one_task_guard_the_next_that_is_already_in_the_queue
     assert any("has adopted `make test`" in each for each in story.said)
 
 
+@pytest.mark.slow
 async def test_failing_tests_are_adopted_after_the_merge_that_repairs_them(tmp_path):
     story, merger = await begin(tmp_path, "cat repaired")
     await merger.process_pending_work()
@@ -92,6 +94,7 @@ def test_a_prompt_allows_the_check_only_once_there_is_one(check):
     assert "git add" in text and ("check" in text) == bool(check)
 
 
+@pytest.mark.slow
 async def test_a_helper_runs_nothing_and_shows_the_step_that_sets_the_check(tmp_path):
     story, merger = await begin(tmp_path, is_helper=True)
     await merger.process_pending_work()

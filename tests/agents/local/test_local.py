@@ -74,6 +74,7 @@ async def test_a_node_gets_no_token_of_a_forge(tmp_path, monkeypatch):
         await local_nodes(tmp_path, monkeypatch, 'echo "the token is ${GH_TOKEN-unset}"; exit 1', []).run()
 
 
+@pytest.mark.slow
 async def test_a_node_that_ends_only_now_and_then_is_always_started_again(tmp_path, monkeypatch):
     monkeypatch.setattr(supervisor, "QUICK_SECONDS", 0)
     said = []
@@ -83,6 +84,7 @@ async def test_a_node_that_ends_only_now_and_then_is_always_started_again(tmp_pa
     assert running.cancelled()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", ["kill -KILL $$", "kill -TERM $$", "exit 0"])
 async def test_a_node_that_the_user_kills_again_and_again_is_always_started_again(tmp_path, monkeypatch, program):
     said = []

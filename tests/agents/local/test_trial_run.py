@@ -39,6 +39,7 @@ async def test_a_check_that_lacks_its_tools_is_told_how_to_get_them(atlas):
     assert "a workspace lacks: tools/." in warning and "--setup" in warning and ".worktreeinclude" in warning
 
 
+@pytest.mark.slow
 async def test_a_setup_that_brings_the_tools_leaves_nothing_to_warn_of(atlas):
     atlas.hook("sh tools/lint")
     result = await trial(atlas, check="sh tools/lint", setup="mkdir tools; touch tools/lint")
@@ -50,6 +51,7 @@ async def test_a_failing_setup_is_an_error(atlas):
         await trial(atlas, setup="echo no network; exit 1")
 
 
+@pytest.mark.slow
 async def test_files_that_would_become_part_of_every_submission_are_named(atlas):
     setup, check = (await trial(atlas, setup="echo 2 > lock", check="mkdir out; touch out/a out/b")).warnings
     assert setup.startswith("the setup command rewrites committed files: lock.") and ".gitignore" not in setup

@@ -38,6 +38,7 @@ async def connected(where: Path) -> AsyncIterator[Client]:
         yield client
 
 
+@pytest.mark.slow
 async def test_an_agent_finds_the_tools_and_their_descriptions(tmp_path: Path) -> None:
     async with connected(tmp_path) as client:
         tools = (await client.list_tools()).tools

@@ -19,6 +19,7 @@ async def hand_in(team, name, base):
     await team.until(lambda: team.task(name).state != "ACCEPTED")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("chart", [5, None])
 def test_an_agent_that_ignores_the_target_uses_up_its_tries_although_the_target_moves(chart):
     async def run(team):

@@ -53,6 +53,7 @@ async def test_the_later_task_of_a_batch_goes_back_and_loses_no_try(tmp_path):
     assert "changed by colour; the next attempt must put its own migrations after" in later.reasons[-1]
 
 
+@pytest.mark.slow
 async def test_a_worker_notices_it_before_the_review_and_is_told_both_sides(user):
     saved = await user.attempt("mkdir migrations; touch migrations/1_own.sql")
     user.sh(f"mkdir migrations; touch migrations/1_other.sql; {COMMIT} Other")

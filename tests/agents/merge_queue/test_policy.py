@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from hashlib import sha1
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -92,6 +93,7 @@ def test_bisection_finds_the_bad_tasks_and_lands_the_others_in_order():
     assert len(play.sizes) <= 16
 
 
+@pytest.mark.slow
 def test_with_one_bad_task_in_twenty_a_task_needs_less_than_half_a_check():
     bad = {f"t{number}" for number in random.Random(1).sample(range(200), 10)}
     play = Play(200, without(*bad)).run()
@@ -137,6 +139,7 @@ def test_more_tasks_than_the_log_keeps_checks_wait_for_a_broken_target_without_e
     assert len(play.run(retest=True).merged) == 40
 
 
+@pytest.mark.slow
 @given(count=st.integers(1, 12), first=st.integers(1, 12), length=st.integers(1, 30))
 @settings(max_examples=60, deadline=None)
 def test_an_outage_of_any_length_blames_nobody(count, first, length):
@@ -147,6 +150,7 @@ def test_an_outage_of_any_length_blames_nobody(count, first, length):
     assert play.blamed == [bad]
 
 
+@pytest.mark.slow
 @given(st.integers(1, 30), st.sets(st.integers(0, 29), max_size=6), st.sets(st.integers(1, 40), max_size=8))
 @settings(max_examples=60, deadline=None)
 def test_exactly_the_bad_tasks_are_blamed_whatever_flakes(count, numbers, flakes):

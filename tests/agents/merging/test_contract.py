@@ -112,6 +112,7 @@ async def test_one_merger_at_a_time_reserves_a_repository(world):
         assert again
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("local", [True, False], ids=["local", "remote"])
 async def test_a_branch_moves_only_from_where_it_was_seen(world, local):
     repository = await world.machine(local=local)
@@ -142,6 +143,7 @@ async def test_a_branch_that_is_checked_out_does_not_move(world, repository):
     )
 
 
+@pytest.mark.slow
 async def test_a_clone_has_only_what_it_has_fetched(world):
     repository, other = await world.machine(), await world.machine()
     submission, rewound, later = (change(world, world.first, {name: "text\n"}) for name in "abc")
@@ -176,6 +178,7 @@ async def test_an_amended_commit_is_a_former_one(world, repository):
     assert await repository.find_commits_dropped_from_branch("main") == {old}
 
 
+@pytest.mark.slow
 async def test_history_follows_first_parents_and_can_be_narrowed(world, repository):
     first = world.first
     ours, side = change(world, first, {"a": "text\n"}), change(world, first, {"b": "text\n"})
@@ -199,6 +202,7 @@ async def test_history_follows_first_parents_and_can_be_narrowed(world, reposito
     assert not await repository.find_merge_bases_not_in_tips(ours, [side], [first])
 
 
+@pytest.mark.slow
 async def test_a_merge_has_the_changes_since_the_merge_base_and_moves_no_branch(world, repository):
     common = change(world, world.first, {"story": "once\ntwice\n"})
     ours = change(world, common, {"story": "once\ntwice\nthrice\n"})
@@ -209,6 +213,7 @@ async def test_a_merge_has_the_changes_since_the_merge_base_and_moves_no_branch(
     assert await repository.read_branch_tips("main", TARGET) == {"main": world.first}
 
 
+@pytest.mark.slow
 async def test_several_merge_bases_are_merged_first(world, repository):
     a, b = (change(world, world.first, {name: "text\n"}) for name in "ab")
     both = {**FILES, "a": "text\n", "b": "text\n"}
@@ -228,6 +233,7 @@ async def test_additions_to_one_file_conflict_unless_it_is_the_changelog(world, 
     assert world.files(merged.commit)[CHANGELOG] == f"{FILES[CHANGELOG]}- ours\n- theirs\n"
 
 
+@pytest.mark.slow
 async def test_the_check_runs_on_a_trial_merge(world, repository):
     good, bad = (change(world, world.first, {name: "text\n"}) for name in ("feature", "bug"))
     merged = await repository.merge(good, bad, RULES)

@@ -27,6 +27,7 @@ def any_git(request, monkeypatch):
         monkeypatch.setattr(Git, "run_yes_no_command", old)
 
 
+@pytest.mark.slow
 async def test_changelogs_are_merged_and_the_users_files_stay(tmp_path, monkeypatch, any_git):
     user = User(tmp_path, monkeypatch, "--object-format=sha256")
     script = "mkdir -p doc; printf -- '- {0}\\r\\n\\r\\n' | tee doc/NEWS.md >> CHANGES; touch {0}"
@@ -38,6 +39,7 @@ async def test_changelogs_are_merged_and_the_users_files_stay(tmp_path, monkeypa
     assert user.sh("git status --short; git for-each-ref refs/swoosh") == "?? .gitattributes"
 
 
+@pytest.mark.slow
 async def test_no_setting_of_the_user_resolves_a_conflict(user, any_git):
     script = "echo {0} | tee -a readme history.py >> NEWS; "
     ours, theirs = script.format("a") + "git mv old new; touch x", script.format("b") + "echo 1 > old/b; mkdir x; >x/y"
@@ -49,6 +51,7 @@ async def test_no_setting_of_the_user_resolves_a_conflict(user, any_git):
     assert await merge(user, *commits) == MergeConflict(("history.py", "new/b", "readme", "x"))
 
 
+@pytest.mark.slow
 async def test_the_repositorys_drivers_are_used_and_leave_nothing_for_the_next_merge(user):
     driver = 'test ! -e .git/ran && touch .git/ran && sort -u "$1" "$2" -o "$1"'
     before = f"echo '{driver}' > sort.sh; echo 'readme merge=sorted' > .gitattributes"
@@ -66,6 +69,7 @@ async def test_a_merge_attribute_leaves_a_changelog_to_git(user):
     assert await merge(user, *commits) == MergeConflict(("NEWS",))
 
 
+@pytest.mark.slow
 async def test_unrelated_and_contained_commits(user, any_git):
     ours, _ = sides(user, "touch a", "touch b")
     assert await merge(user, ours, user.sh("git commit-tree -m other main^{tree}")) == MergeConflict(())
@@ -95,6 +99,7 @@ async def test_a_message_is_kept_and_read_back_exactly(user):
     assert await repository.has_ancestor(commit, main)
 
 
+@pytest.mark.slow
 async def test_history_names_the_merges_that_change_a_file_and_believes_no_agent(user):
     forged = f"echo 1 > '*'; git add -A; {AS_MERGER} commit -qm Merge -m 'Task: forged'; touch more"
     a, b = sides(user, forged, "echo 2 > readme")
@@ -120,6 +125,7 @@ async def test_a_damaged_history_is_an_error_and_no_answer(user):
         await repository.has_ancestor(third, first)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shared", [False, True])
 async def test_only_merged_branches_are_forgotten(user, shared):
     merged, other = sides(user, "touch a", "touch b")

@@ -103,6 +103,7 @@ async def test_an_event_is_sent_once_also_across_a_restart_and_an_outage(scene):
     assert "hunter2" not in "".join(f"{each}{each.read_text()}" for each in (scene.home.folder / "notified").iterdir())
 
 
+@pytest.mark.slow
 async def test_many_events_become_one_message(scene):
     scene.tasks = {f"task-{number}": question("long " * 200) for number in range(sent.PAST_EVENTS_KEPT + 50)}
     for _ in range(2):

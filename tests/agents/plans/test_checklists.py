@@ -199,6 +199,7 @@ TEXTS = st.lists(st.sampled_from(PIECES + BLOCKS), max_size=10).map(lambda each:
 VALUES = st.lists(WORDS, max_size=2, unique=True).map(tuple)
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(st.lists(st.tuples(WORDS, TEXTS, st.integers(0, 4), VALUES, VALUES), min_size=1, max_size=3))
 def test_any_written_plan_is_read_back_unchanged(drawn):

@@ -37,6 +37,7 @@ def text_of(team, code):
     return found.text
 
 
+@pytest.mark.slow
 @every_server
 def test_a_job_that_may_fail_sends_nothing_back(server):
     """At GitHub, such a job is red in a green workflow run. Source: https://github.com/mmcloughlin/avo/pull/218"""
@@ -68,6 +69,7 @@ async def test_only_required_checks_count_and_those_also_if_they_may_fail(team):
     assert "coverage" not in team.task("parser").reasons[-1]
 
 
+@pytest.mark.slow
 @every_server
 def test_a_job_that_fails_outside_its_own_script_waits_for_a_person(server):
     async def run(team):
@@ -79,6 +81,7 @@ def test_a_job_that_fails_outside_its_own_script_waits_for_a_person(server):
     on_virtual_time(run, server=server)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", ["Initialize containers", "Post Run actions/cache@v4"])
 def test_a_failure_in_a_step_of_the_runner_waits_for_a_person(step):
     async def run(team):
@@ -89,6 +92,7 @@ def test_a_failure_in_a_step_of_the_runner_waits_for_a_person(step):
     on_virtual_time(run, server=GitHubServer)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", ["error", "a_new_state"])
 def test_a_status_that_is_no_plain_failure_waits_for_a_person(state):
     async def run(team):
@@ -110,6 +114,7 @@ def test_every_check_counts_if_a_rule_may_require_more_than_the_named_ones(rule)
     on_virtual_time(run, server=GitHubServer)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [GitHubServer, FineGrained])
 def test_a_job_that_sums_up_others_is_judged_by_them(server):
     async def run(team):
@@ -137,6 +142,7 @@ async def test_if_the_rules_cannot_be_read_that_is_said_once_and_every_check_cou
     assert sum("does not let the token read the rules of main" in each for each in team.helpers[0].said) == 1
 
 
+@pytest.mark.slow
 @every_server
 def test_a_check_that_fails_on_the_base_too_is_a_need_until_it_passes_there(server):
     async def run(team):
@@ -174,6 +180,7 @@ def test_a_failure_that_an_included_request_has_too_is_left_to_that_ones_agent()
         assert classify_unpassed_checks([failed], BranchRules(), below).failed == ((failed,) if is_own else ())
 
 
+@pytest.mark.slow
 @every_server
 @pytest.mark.parametrize(
     ("state", "words"),
@@ -212,6 +219,7 @@ async def test_a_run_that_a_later_one_has_replaced_means_nothing(team):
     await stays(team)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [GitHubServer, GitLabServer])
 def test_removal_from_the_merge_queue_is_a_need_until_it_is_back_or_has_new_work(server):
     """Sources: `RemovedFromMergeQueueEvent` in GitHub's GraphQL schema, GitLab's `SystemNotes::MergeTrainService`."""
@@ -256,6 +264,7 @@ async def open_requests(team, count, check):
         sure(await team.operator.delivered(name, request.number, team.forge.url, request.head))
 
 
+@pytest.mark.slow
 @story
 async def test_many_blocked_requests_leave_room_for_other_warnings(team):
     await open_requests(team, limits.WARNINGS_KEPT, lambda head: team.forge.set_status(head, "waiting", log=""))

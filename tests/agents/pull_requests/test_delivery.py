@@ -14,6 +14,7 @@ from tests.helpers.virtual_team import on_virtual_time, story
 HOUR = 3_600
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("server", [GitHubServer, GitLabServer])
 def test_feedback_reaches_the_agent_and_the_same_request_is_updated(server):
     async def run(team):
@@ -47,6 +48,7 @@ def test_feedback_reaches_the_agent_and_the_same_request_is_updated(server):
     on_virtual_time(run, server=server)
 
 
+@pytest.mark.slow
 @story
 async def test_a_failed_check_brings_its_log_and_one_of_an_earlier_commit_does_not(team):
     await team.begin("parser")
@@ -65,6 +67,7 @@ async def test_a_failed_check_brings_its_log_and_one_of_an_earlier_commit_does_n
     assert team.task("parser").is_delivered
 
 
+@pytest.mark.slow
 @story
 async def test_a_closed_request_waits_until_it_is_reopened(team):
     await team.begin("parser")
@@ -172,6 +175,7 @@ async def test_commits_that_people_push_during_rework_are_not_overwritten(team):
     assert team.objects.contains(request.head, theirs)
 
 
+@pytest.mark.slow
 @story
 async def test_a_request_that_conflicts_goes_back_unless_people_have_solved_that(team):
     await team.begin("one", "two", "other")
@@ -234,6 +238,7 @@ async def test_two_helpers_write_once_and_a_duplicate_is_closed(team):
     assert (request.is_open, team.forge.is_open(duplicate), team.task("parser").is_delivered) == (True, False, True)
 
 
+@pytest.mark.slow
 @story
 async def test_a_slow_check_delays_no_feedback_and_ends_although_the_base_moves(team):
     await team.begin("reviewed", "merged", "slow")
@@ -312,6 +317,7 @@ async def test_a_forge_that_is_down_is_reported_once_and_work_goes_on_afterwards
     assert not team.task("parser").delay
 
 
+@pytest.mark.slow
 @story
 async def test_one_request_that_cannot_be_read_holds_up_no_other(team):
     await team.begin("odd", "other")

@@ -35,6 +35,7 @@ def push_squash(team, request):
     return team.forge.push("main", team.objects.commit(files, [team.branches["main"]], PERSON, "Squash", dated=True))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("files", [{"docs": "text\n"}, {"parser": "rewritten\n"}])
 def test_a_task_is_finished_by_the_merge_of_a_later_request_that_includes_it(files):
     async def run(team):

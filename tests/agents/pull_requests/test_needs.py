@@ -1,5 +1,7 @@
 """What "Needs you" says of pull requests that cannot simply be merged, on virtual time."""
 
+import pytest
+
 from chaos.simulation.agents.merge_repository import FakeMergeRepository
 from cluster.agents.git.remote import PushContentRefused, RemoteAccessRefused
 from cluster.agents.policy.reports.report import RunRecord, build_run_report, format_run_report
@@ -41,6 +43,7 @@ def refusals(monkeypatch):
     return errors
 
 
+@pytest.mark.slow
 def test_a_refused_rebuild_needs_a_person_at_once_and_goes_on_without_an_agent(monkeypatch):
     async def run(team):
         parser, docs = await stack(team)

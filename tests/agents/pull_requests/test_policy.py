@@ -151,6 +151,7 @@ def test_feedback_waits_for_the_record_of_a_submission_that_has_been_pushed():
     assert kind_of(decide_pull_action(task(commit=SECOND), RULE, request(CHANGES))) is RequestChanges
 
 
+@pytest.mark.slow
 def test_much_feedback_takes_several_steps_and_none_is_left_out():
     lines = [replace(LINE, id=f"l{number}", text="é" * 9_000 if number < 9 else "Why?") for number in range(70)]
     reviews = [replace(CHANGES, id=f"r{number}", text="long\n" * 2_000) for number in range(3)]

@@ -14,6 +14,8 @@ from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
 from tests.helpers.virtual_team import on_virtual_time
 
+pytestmark = pytest.mark.slow
+
 TASKS, ACTS = ("one", "two", "three"), 40
 _WORD = re.compile(r"word\d+x")
 

@@ -42,6 +42,7 @@ def said(*comments, task=TASK):
     )
 
 
+@pytest.mark.slow
 @both
 def test_comments_with_an_approval_demand_nothing_even_after_it_is_dismissed(server):
     async def run(team):
@@ -66,6 +67,7 @@ def test_a_command_on_a_line_is_a_demand_also_with_an_approval():
     assert [bool(each.line) for each in said(remark, replace(remark, text="/swoosh Rename it"))] == [False, True]
 
 
+@pytest.mark.slow
 @both
 def test_a_reply_brings_its_thread_and_a_range_keeps_its_lines(server):
     """Sources: `in_reply_to_id` and `start_line` of `pull-request-review-comment` in github/rest-api-description, and

@@ -98,11 +98,13 @@ def test_every_outcome_and_every_cause_is_tested():
     assert {cause for causes in CAUSES.values() for cause in causes} == {"", *AttemptCause}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("endings", [each for each in ENDINGS + MIXED if not each.endswith(HOLDS)])
 async def test_attempts_that_get_nowhere_reach_a_person(project, endings):
     assert await project.reaches_a_person(project.work, endings, FREE_RETRIES_MAX)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("endings", [each for each in ENDINGS + MIXED if "conflict" not in each])
 async def test_reviews_without_a_verdict_reach_a_person(project, endings):
     await project.submit()

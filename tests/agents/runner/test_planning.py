@@ -69,6 +69,7 @@ async def shop(tmp_path, monkeypatch):
     assert shop.atlas.git("branch", "--list", "swoosh/*") == "", "nothing is submitted or kept"
 
 
+@pytest.mark.slow
 async def test_faults_go_back_to_the_agent_and_a_person_decides_on_the_valid_plan(shop):
     sure(await shop.board("bob").announce("codex", "work", seconds=900, labels=["web"]))
     first, second = writes({**PAY, "acceptance": []}), writes(CART, PAY)
@@ -112,6 +113,7 @@ async def test_a_plan_that_stays_invalid_costs_one_try(shop):
     assert "after 3 corrections: there is no file swoosh-plan.json" in goal.reasons[0]
 
 
+@pytest.mark.slow
 async def test_a_question_and_a_limit_cost_no_try(shop):
     assert not await shop.plan(f"{writes(CART)}; echo 'QUESTION: Green or black?'")
     assert derive_awaiting_input_status(await shop.task(GOAL.id)) == EndedWithQuestion("Green or black?")
@@ -151,6 +153,7 @@ async def test_a_person_can_stop_the_planning(shop):
     assert (goal.state, goal.failures, goal.goal.proposal) == ("STUCK", 0, ())
 
 
+@pytest.mark.slow
 async def test_the_largest_valid_plan_fits_into_one_request(shop):
     board, tasks = await shop.board().read(), [ProposedTask(f"t{n}", "T") for n in range(50)]
     for number in range(50 * 32):

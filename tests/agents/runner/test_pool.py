@@ -142,6 +142,7 @@ async def test_a_limit_of_the_workers_holds_for_reviewers_with_the_same_command(
     assert (agent.pool.availability[AttemptRole.REVIEW].cooldown is not None) == is_shared
 
 
+@pytest.mark.slow
 async def test_an_agent_that_gets_no_task_goes_on_trying():
     (agent,), tries = takers(1, []), count(1)
 

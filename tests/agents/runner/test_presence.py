@@ -42,6 +42,7 @@ def pools(story):
     return {pool.kind: pool for pool in (story.world.regions.tasks.pools or {}).values()}
 
 
+@pytest.mark.slow
 async def test_a_pool_says_when_it_comes_pauses_and_leaves(story):
     async with present(story, "alice", "claude", "echo 'Usage limit reached'; : claude; exit 1", labels=("ui",)):
         await until(lambda: pools(story))
@@ -61,6 +62,7 @@ async def test_a_pool_that_waits_in_vain_for_a_login_counts_as_gone(story):
         await until(lambda: not pools(story))
 
 
+@pytest.mark.slow
 async def test_a_failed_task_goes_to_the_other_kind_and_comes_back_when_that_leaves(story):
     await story.add("parser", tries=3)
     sure(await story.board("bob").announce("codex", "work", seconds=900))
@@ -80,6 +82,7 @@ async def test_until_done_does_not_wait_for_a_label_that_nobody_has(story):
     assert await story.run("alice", WRITE, labels=("gpu",))
 
 
+@pytest.mark.slow
 async def test_the_next_agent_reads_the_summary_of_the_task_before(story, tmp_path):
     await story.add("lexer", approvals=0)
     sure(await story.board().add([{"id": "parser", "title": "Parse", "after": ["lexer"]}]))
@@ -98,6 +101,7 @@ async def test_announcements_wake_no_idle_agent_unless_a_task_depends_on_them():
         assert idle(agent.pool) == [agent]
 
 
+@pytest.mark.slow
 async def test_statechart_4_refuses_one_announcement_and_nobody_hears_of_it(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(worker_world, "Solo", lambda _, **how: Solo(released_chart(4), **how))

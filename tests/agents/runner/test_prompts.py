@@ -109,6 +109,7 @@ def test_comments_stay_until_newer_ones_come_or_a_submission_is_approved(later, 
     assert {"> Older" in told for told in everybody(task)} == {are_shown}
 
 
+@pytest.mark.slow
 def test_long_comments_are_shortened_and_none_is_left_out():
     comments = [LineComment('"' * 4_096, line, "x\n" * 2_048, "y\n" * 500) for line in range(1, 50)]
     told = work(replace(TASK, past_verdicts=(verdict(1, "reject", *comments, LineComment("a", 50, "Short")),)))

@@ -8,6 +8,7 @@ from tests.helpers.workspaces import ADA, COMMIT, RULES, inside, user
 __all__ = ["user"]
 
 
+@pytest.mark.slow
 async def test_local_settings_and_instructions_reach_agents_but_no_check_and_no_submission(user):
     user.sh(f"mkdir src; touch src/a; printf '*.local.*\nnode_modules\n' > .gitignore; {COMMIT} Ignore")
     user.sh("mkdir -p .claude/skills/a .claude/worktrees/b node_modules/c")

@@ -73,6 +73,7 @@ async def test_a_failed_setup_is_torn_down_and_shows_no_password(user):
     assert not databases(user)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "text"), [("exit 3", "exit code 3"), ("sleep 600", "was stopped")])
 async def test_a_teardown_that_fails_or_hangs_is_named_and_tried_again(user, monkeypatch, fault, text):
     teardowns = await configure(user, f"echo $PGPASSWORD; test -e ~/up || {fault}; {DROP}", PGPASSWORD="correct-horse")
@@ -99,6 +100,7 @@ async def test_cleaning_gives_up_a_teardown_and_names_what_is_left(user):
     assert not teardowns.read_failures()
 
 
+@pytest.mark.slow
 async def test_sharing_a_database_is_asked_until_the_user_agrees(user, monkeypatch):
     include_env_file(user, b"export DB_NAME='shop'\r\n")
     home, warnings, answers = await user.home(), [], [True, False]

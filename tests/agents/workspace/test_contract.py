@@ -174,6 +174,7 @@ async def unfinished(world, repository, files, **how):
     return saved
 
 
+@pytest.mark.slow
 async def test_an_untouched_workspace_has_nothing_to_save_submit_or_publish(world):
     repository = await world.machine(local=True)
     before = world.branches()
@@ -198,6 +199,7 @@ async def test_saving_keeps_all_but_ignored_files_on_a_ref_and_can_be_repeated(w
     assert world.files(saved.snapshot) == FILES | {"new": "text\n"}
 
 
+@pytest.mark.slow
 async def test_a_stash_is_saved_and_gets_a_branch_of_its_own(world):
     repository = await world.machine(local=True)
     workspace = await repository.open(ADA, "t", 1, RULES)
@@ -210,6 +212,7 @@ async def test_a_stash_is_saved_and_gets_a_branch_of_its_own(world):
     assert [tip for name, tip in world.branches().items() if name.startswith("swoosh/kept/t/")] == [stray]
 
 
+@pytest.mark.slow
 async def test_the_next_attempt_resumes_earlier_work_on_the_newest_target(world):
     repository = await world.machine(local=True)
     first = await unfinished(world, repository, {"new": "half\n"})
@@ -223,6 +226,7 @@ async def test_the_next_attempt_resumes_earlier_work_on_the_newest_target(world)
     assert world.files(submission.commit) == FILES | {"new": "half\n", "other": "merged\n"}
 
 
+@pytest.mark.slow
 async def test_resumed_work_does_not_bring_back_what_the_target_has_discarded(world):
     repository = await world.machine(local=True)
     discarded = world.move_target({"other": "merged\n"})
@@ -233,6 +237,7 @@ async def test_resumed_work_does_not_bring_back_what_the_target_has_discarded(wo
     assert world.files((await workspace.save_work()).snapshot) == FILES | {"new": "half\n", "more": "rest\n"}
 
 
+@pytest.mark.slow
 async def test_a_conflict_with_the_target_is_marked_and_the_gate_refuses_its_markers(world):
     repository = await world.machine(local=True)
     await unfinished(world, repository, {"story": "twice\n"})
@@ -244,6 +249,7 @@ async def test_a_conflict_with_the_target_is_marked_and_the_gate_refuses_its_mar
     assert "conflict markers" in reason and "story" in reason
 
 
+@pytest.mark.slow
 async def test_a_submission_has_no_snapshot_in_its_history_and_supersedes_kept_branches(world):
     repository = await world.machine(local=True)
     lost, first = await attempt(world, repository, {"new": "half\n"})
@@ -262,6 +268,7 @@ async def test_a_submission_has_no_snapshot_in_its_history_and_supersedes_kept_b
     assert {first.snapshot, saved.snapshot, submission.commit} <= world.on_refs()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["is stopped", "crashes", "submits again"])
 async def test_what_an_agent_writes_after_its_submission_is_the_newer_work(world, end):
     repository = await world.machine(local=True)
@@ -292,6 +299,7 @@ async def test_work_in_the_workspace_of_a_frozen_agent_is_resumed(world):
     assert world.read(workspace, "new") == world.read(frozen, "new") == "half\n"
 
 
+@pytest.mark.slow
 async def test_publishing_moves_other_work_off_the_branch_of_the_task(world):
     here, there = await world.machine(), await world.machine()
     _, ours = await attempt(world, here, {"ours": "text\n"})
@@ -302,6 +310,7 @@ async def test_publishing_moves_other_work_off_the_branch_of_the_task(world):
     assert [tip for name, tip in branches.items() if name.startswith("swoosh/kept/t/")] == [theirs.snapshot]
 
 
+@pytest.mark.slow
 async def test_another_machine_reviews_a_submission(world):
     here, there = await world.machine(), await world.machine()
     _, saved = await attempt(world, here, {"new": "text\n"})
@@ -339,6 +348,7 @@ async def test_a_commit_of_the_users_repository_is_adopted(world):
     assert (saved.base, saved.head, saved.snapshot, saved.changed) == (world.branches()["main"], commit, commit, True)
 
 
+@pytest.mark.slow
 async def test_recovery_publishes_and_deletes_what_an_agent_left_behind(world):
     repository = await world.machine(local=True)
     workspace = await repository.open(ADA, "t", 1, RULES)
@@ -349,6 +359,7 @@ async def test_recovery_publishes_and_deletes_what_an_agent_left_behind(world):
     assert world.files(tip)["new"] == "half\n"
 
 
+@pytest.mark.slow
 async def test_calls_that_need_the_remote_say_that_it_is_away(world):
     repository = await world.machine()
     _, saved = await attempt(world, repository, {"new": "text\n"})

@@ -27,6 +27,7 @@ def story(tmp_path, monkeypatch):
 # --- history ----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hook", [False, True])
 async def test_the_agent_s_commits_are_kept_and_the_rest_is_committed(story, hook):
     if hook:
@@ -46,6 +47,7 @@ async def test_the_agent_s_commits_are_kept_and_the_rest_is_committed(story, hoo
     assert (await story.passed(saved)).commit == saved.head
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "script",
     [
@@ -66,6 +68,7 @@ async def test_a_history_that_is_at_fault_becomes_one_commit(story, script):
     assert result.holds == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["", "commit One", "commit 'One\n\nApproved-by: boss'"])
 async def test_work_on_an_older_commit_undoes_nothing_that_was_merged_since(story, ending):
     older, story.base = story.base, story.atlas.commit({"lexer.py": "merged\n"})
@@ -74,6 +77,7 @@ async def test_work_on_an_older_commit_undoes_nothing_that_was_merged_since(stor
     assert result.size == "1 file changed, 1 insertion(+)"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_diverged", [False, True])
 async def test_no_edit_is_only_in_a_merge_commit(story, has_diverged):
     users = story.atlas.commit({"readme": "the user's\n", "mine": "text\n"})
@@ -105,6 +109,7 @@ async def test_work_on_an_older_commit_meets_the_hooks_of_the_base(story):
     assert story.atlas.git("diff", "--name-only", f"{story.base}...{result.commit}") == "one"
 
 
+@pytest.mark.slow
 async def test_what_cannot_be_submitted_is_refused(story):
     assert await story.refused("echo 1 > one; commit One; rm one") == NOTHING_CHANGED_REFUSAL
     assert await story.refused("git switch -q --orphan new; echo 1 > one; commit One") == NO_COMMON_HISTORY_REFUSAL
@@ -115,6 +120,7 @@ async def test_what_cannot_be_submitted_is_refused(story):
 # --- files ------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 async def test_nothing_replaces_the_user_s_ignored_files(story):
     story.base = story.atlas.commit({".gitignore": "data/\nbuild/\n.env\n*.db\nout\n:odd*\n"})
     story.sh("mkdir -p data var/lib empty; touch data/shop var/lib/a.db .env out :odd notes", story.atlas.path)
@@ -125,6 +131,7 @@ async def test_nothing_replaces_the_user_s_ignored_files(story):
     await story.passed("mkdir data; touch data/.keep other.db; ln -s readme link; commit Forced")
 
 
+@pytest.mark.slow
 async def test_links_and_pointers_are_inspected(story):
     pointer = f"mkdir lib; git update-index --add --cacheinfo 160000,{'5' * 40},lib"
     reasons = await story.refused(f"{pointer}; rm readme; ln -s ../../readme readme")
@@ -144,6 +151,7 @@ line "ü"' "$(printf 'old\377')" example.txt; do printf '%s\n<<<<<<< HEAD\n' "$n
     assert "left in a.png.other-version;" in reasons
 
 
+@pytest.mark.slow
 @needs_linux
 async def test_what_the_base_already_has_raises_no_alarm(story):
     guide = "".join(f"line {number}\n" for number in range(20))
@@ -152,6 +160,7 @@ async def test_what_the_base_already_has_raises_no_alarm(story):
     assert (await story.passed(script)).holds == ()
 
 
+@pytest.mark.slow
 @needs_linux
 async def test_holds_and_remarks_come_with_the_submission(story):
     story.base = story.atlas.commit({"tests/test_a.py": "def test_a(): ...\n", "package.json": "{}"})

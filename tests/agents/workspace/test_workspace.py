@@ -35,6 +35,7 @@ async def test_git_commands_of_an_agent_change_nothing_of_the_user(user):
     assert user.sh(state) == before
 
 
+@pytest.mark.slow
 async def test_it_has_the_users_settings_and_refs(user):
     (user.home_folder / "work").write_text('[alias "a \\"b"]\nx = "one\\n\\\\two; #"\nflag\n[diff]\ncontext = 7\n')
     user.sh(f"git config --global includeIf.gitdir:{user.top}/.path work; git config pull.rebase true")
@@ -65,6 +66,7 @@ async def test_the_users_settings_do_no_harm(user):
 REFUSING = "printf '#!/bin/sh\\necho refused by $(cat ${0%%/*}/name); exit 1\\n' > pre-commit; chmod +x pre-commit"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("folder", "install"),
     [
@@ -85,6 +87,7 @@ async def test_the_users_hooks_run_and_stay_theirs(user, folder, install):
     assert (user.top / folder / "pre-commit").read_text() == before
 
 
+@pytest.mark.slow
 async def test_the_post_checkout_hook_runs_for_agents_and_not_for_checks(user):
     user.sh("printf '#!/bin/sh\\necho $2 $3 > told' > .git/hooks/post-checkout; chmod +x .git/hooks/post-checkout")
     workspace = await user.open()
@@ -95,6 +98,7 @@ async def test_the_post_checkout_hook_runs_for_agents_and_not_for_checks(user):
     assert not (check.folder / "told").exists()
 
 
+@pytest.mark.slow
 async def test_only_ignored_files_are_included_and_they_stay_ignored(user):
     user.sh(f"echo 'cache/' > .gitignore; {COMMIT} ignore; echo '.env*' >> .gitignore; mkdir -p cache/deep")
     user.sh("for f in '.env [1]' cache/deep/a cache/b draft; do echo x > \"$f\"; done; ln -s deep cache/link")
@@ -113,6 +117,7 @@ async def test_only_ignored_files_are_included_and_they_stay_ignored(user):
     assert not (await workspace.save_work()).changed
 
 
+@pytest.mark.slow
 async def test_included_files_stay_out_of_the_work_if_the_agent_rewrites_gitignore(user):
     user.sh(f"echo '.env*' | tee .gitignore > .worktreeinclude; {COMMIT} ignore")
     user.sh("echo secret | tee .env > ../shared; ln -s ../shared .env.shared")
@@ -120,6 +125,7 @@ async def test_included_files_stay_out_of_the_work_if_the_agent_rewrites_gitigno
     assert user.changed(saved) == [".gitignore"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["path file", "import hook", "variable"])
 async def test_python_imports_the_project_from_the_workspace(user, monkeypatch, way):
     user.sh(f"mkdir src; echo 'print(__file__)' > src/atlas.py; echo .venv > .gitignore; {COMMIT} atlas")
@@ -135,6 +141,7 @@ async def test_python_imports_the_project_from_the_workspace(user, monkeypatch, 
     assert inside(workspace, "python3 -c 'import atlas'") == f"{workspace.folder}/src/atlas.py"
 
 
+@pytest.mark.slow
 async def test_a_ref_that_is_locked_for_a_moment_is_waited_for(user):
     workspace = await user.open()
     lock = user.top / ".git" / "packed-refs.lock"
@@ -198,6 +205,7 @@ async def test_a_command_knows_its_folder_and_nothing_of_a_hook_that_started_swo
     assert inside(workspace, "git var GIT_AUTHOR_IDENT").startswith("ada-north <ada-north@swoosh.invalid>")
 
 
+@pytest.mark.slow
 async def test_each_workspace_has_free_ports_of_its_own(user):
     ranges = []
     for task in ("one", "two"):
@@ -210,6 +218,7 @@ async def test_each_workspace_has_free_ports_of_its_own(user):
     assert not ranges[0] & ranges[1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cache", "root"),
     [("", "home/swoosh-workspaces"), ("cache", "cache/swoosh"), (".cache", "home/swoosh-workspaces"),
@@ -228,6 +237,7 @@ async def test_a_hidden_home_is_avoided(user, monkeypatch):
     assert (await user.open()).folder.is_relative_to(user.folder / "temporary")
 
 
+@pytest.mark.slow
 async def test_workspaces_in_the_checkout_are_ignored(user):
     repository = await user.repository(root=user.top / ".swoosh")
     workspace = await repository.open(ADA, "parser", 1, RULES)
@@ -237,6 +247,7 @@ async def test_workspaces_in_the_checkout_are_ignored(user):
     assert user.sh("git status --porcelain") == ""
 
 
+@pytest.mark.slow
 async def test_a_clean_workspace_can_be_used_again_and_exports_its_commits(user):
     user.sh(f"echo cache > .gitignore; {COMMIT} ignore")
     check = await (await user.workspaces()).create_agentless_workspace(

@@ -98,6 +98,7 @@ HOLD_UPS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hold_up", HOLD_UPS)
 def test_no_task_holds_up_the_rest(hold_up):
     story = story_with("api build", "slow test")
@@ -224,6 +225,7 @@ def test_a_failed_setup_is_tried_again_only_when_that_may_help():
     assert story.decide() == RunSetupTrial("make deps")
 
 
+@pytest.mark.slow
 def test_a_full_plan_takes_the_most_urgent_tasks_and_is_accepted_in_one_step():
     story = BoardCouncilStory()
     story.does("op", "TASKS_CONFIGURED", approvals=0)

@@ -109,6 +109,7 @@ def test_no_verdict(reply):
 LINES = st.lists(st.sampled_from(["APPROVE", "**APPROVED**", "- APPROVED", "Verdict: APPROVE", "PENDING", "", "text"]))
 
 
+@pytest.mark.slow
 @given(LINES, st.sampled_from(["REJECT", "REJECT: no", "**REJECTED**", "So I REJECT it.", "Rejected: no"]), LINES)
 def test_a_reply_with_a_rejection_never_approves(before, rejection, after):
     assert parse_review_verdict("\n".join([*before, rejection, *after])) != ReviewerApproval()
@@ -159,6 +160,7 @@ def test_output_that_judges_in_words_is_told_from_that_of_a_test_suite(output, e
     assert has_verdict_wording(output) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("piece", ["```a\n", "- \n", "~", "_", " ", "verdict ", "REJECTED\nAPPROVED\n"])
 def test_a_long_reply_is_read_in_linear_time(piece):
     """Quadratic time would take minutes to hours here, and end in the timeout of the test."""

@@ -124,6 +124,7 @@ def test_no_line_is_lost_and_none_is_invented(base, our_added, their_added):
         assert ours | theirs <= has <= ours + theirs
 
 
+@pytest.mark.slow
 @given(st.lists(LINES, max_size=8), st.integers(0, 8), st.integers(1, 3), st.integers(1, 3))
 def test_new_items_in_one_place_always_merge_with_ours_first(base, at, our_count, their_count):
     base = [line for line in base if line not in (b"```", b"---")]

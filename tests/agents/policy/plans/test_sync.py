@@ -204,6 +204,7 @@ def test_moving_one_item_revises_one_task(desk):
     assert desk.sync(*"FBCDAE").changes[SyncChangeKind.MOVED] == ["a"]
 
 
+@pytest.mark.slow
 @given(st.lists(st.none() | st.integers(1, 6) | st.integers(1, 4 * TASK_ORDER_SPACING), max_size=12))
 def test_there_is_always_room_for_the_order(places):
     names, old = [str(each) for each in range(len(places))], {str(n): at for n, at in enumerate(places) if at}

@@ -67,6 +67,7 @@ def test_people_see_open_tasks_in_that_order():
     assert "".join(list_first_tasks_in_state(seen.tasks, "OPEN", 9)) == "eabdc"
 
 
+@pytest.mark.slow
 def test_the_kept_order_equals_a_new_one_after_any_change():
     chance, tasks = random.Random(0), IndexedTasks.from_tasks({})
     for number in range(1, 300):

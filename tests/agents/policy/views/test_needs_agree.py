@@ -40,6 +40,8 @@ from swoosh.state import (
     Wait,
 )
 
+pytestmark = pytest.mark.slow
+
 NOW, WORK = 3_600_000, "1" * 40
 TIMES = st.sampled_from([1, NOW])
 
