@@ -428,6 +428,27 @@ paths:
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /policy:
+    get:
+      tags: [reads]
+      operationId: policy
+      summary: "This node's policy for secrets, with which agents, mergers and workers scan too"
+      responses:
+        "200":
+          description: "The policy"
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [policy, policy_hash]
+                properties:
+                  policy: {type: object, description: "The `version`, `rules` and `verdicts` of the policy's file. The built-in rules apply too"}
+                  policy_hash: {type: string}
+        "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
+        "500": {$ref: "#/components/responses/Refused"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /view/session:
     get:
       tags: [page]
@@ -2592,6 +2613,8 @@ components:
               properties:
                 Delivery: {$ref: "#/components/schemas/Delivery"}
             queue: {type: object, description: "As `Tasks.Queue` in `/state`"}
+            hold: {enum: [quarantined, paused, license_expired], description: "Only while the project is on hold. Agents must then stop, and in a quarantine push nothing"}
+            policy_hash: {type: string, description: "The hash of this node's policy for secrets. Read `/policy` when it changes"}
             council: {type: object, description: "Only if a council works on the board: its `phase`, `cycle`, `plan`, `seats` and the `openings` of its windows, at the node's time `now_ms`. `version` does not cover it"}
             tasks:
               description: "The tasks by id, in the form of `Tasks.Entries` in `/state`. The value is null for a task that is in the caller's version but not in this one"

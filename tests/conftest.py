@@ -22,6 +22,8 @@ from chaos.scratch_user import become_scratch_user
 from cluster.agents.git.command import GitError
 from cluster.agents.git.version import require_supported_git
 from cluster.cli.known_clusters import DEFAULT_ENDPOINT
+from cluster.shhh.policy import BUILT_IN
+from cluster.shhh.process_scanner import PROCESS_SCANNER
 
 # No deadline: how long an example takes is a matter of the machine. The same examples at every run, so that a change
 # is judged by what it changed; `pytest --hypothesis-profile explore` looks for new ones, and a failure prints the blob
@@ -73,6 +75,16 @@ def log_as_before() -> Iterator[None]:
     if structlog.is_configured():
         structlog.reset_defaults()
         root.handlers = handlers
+
+
+@pytest.fixture(autouse=True)
+def scan_as_before() -> Iterator[None]:
+    """A process scans with the policy of the cluster that it has last read. The next test has another cluster."""
+    scanner = PROCESS_SCANNER.scanner
+    yield
+    PROCESS_SCANNER.scanner = scanner
+    if scanner.policy != BUILT_IN:
+        scanner.use(BUILT_IN)
 
 
 @pytest.hookimpl(wrapper=True)

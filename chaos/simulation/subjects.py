@@ -16,6 +16,7 @@ from chaos.simulation.agents.forge_checks import KEPT_COMMITS, REBUILT_REQUEST, 
 from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.merge_checks import BATCH, BISECTION
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
+from chaos.simulation.agents.restriction_checks import HELD_AGAIN, STOPPED_BY_HOLD, UNTRUSTED
 from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
 from chaos.simulation.bootstraps import mutants as bootstrap_mutants
 from chaos.simulation.bootstraps import plan as bootstrap_plan
@@ -58,6 +59,7 @@ _OF_AGENTS = (
     *(BATCH, BISECTION, STOPPED_BY_BUDGET, RESUMED, HANDED_OVER, STOPPED_BY_SYNC, PLAN_ADDED, CORRECTED),
     *(REBUILT, TAKEN, ANSWERED),
     *(STACKED, REBUILT_REQUEST, KEPT_COMMITS),
+    *(HELD_AGAIN, STOPPED_BY_HOLD, UNTRUSTED),
 )
 AGENTS = Subject("--agents", "agent-", agent_plan.make, forge_run.run, agent_mutants.MUTANTS, _OF_AGENTS)
 COUNCILS = Subject(

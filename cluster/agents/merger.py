@@ -24,9 +24,11 @@ from functools import partial
 from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.following.driver import FOLLOWING_WARNINGS, UserBranchFollower
 from cluster.agents.forges.interface import Forge
+from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merge_queue.driver import MergeQueueDriver
+from cluster.agents.merging.approvals import ApprovalChecker
 from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS, CheckFinder, MergeRepository
 from cluster.agents.merging.log import MergerLog, MergerStepNotRecorded, QueueSnapshot
 from cluster.agents.merging.messages import MergeMessageWriter
@@ -120,9 +122,10 @@ class Merger:
             MergeMessageWriter(board, self._warnings),
             CheckRecorder(repository, log, notes, clock, check_seconds),
         )
+        approvals = ApprovalChecker(repository, log, self._warnings)
         self._batches = BatchTester(repository, log, checks, notes, clock)
         self._target = TargetBranchManager(repository, log, checks, notes, clock)
-        self._queue = MergeQueueDriver(repository, log, self._target, self._batches, messages)
+        self._queue = MergeQueueDriver(repository, log, self._target, self._batches, messages, approvals)
         self._following = UserBranchFollower(repository, log, self._target, messages, notes)
         self._rule = DeliveryRuleManager(board, repository, forge, delivery)
         self._standby = MergerStandbyReporter(self._rule, log, notes, clock)
@@ -130,7 +133,17 @@ class Merger:
         self._pull_requests: PullRequestDriver | None = None
         if forge:
             self._pull_requests = PullRequestDriver(
-                board, forge, repository, self.base_branch, log, self._batches, checks, messages, notes, clock
+                board,
+                forge,
+                repository,
+                self.base_branch,
+                log,
+                self._batches,
+                checks,
+                messages,
+                approvals,
+                notes,
+                clock,
             )
         self._role = _MergerRole.STANDS_BY
         self._check_finder, self._searched_merges = check_finder, check_finder.known_merges if check_finder else 0
@@ -237,8 +250,9 @@ class Merger:
         self._idle_at, role = None, self._role
         self._batches.forget_git_errors()
         try:
-            while await self._run_pass() is MergerPassOutcome.CHANGED:
-                pass
+            with guard_pushes(self._board):
+                while await self._run_pass() is MergerPassOutcome.CHANGED:
+                    pass
         except (MergerStepNotRecorded, Unavailable) as error:
             self._notes.add_delay(MergeWarning(MergerProblem.CLUSTER_ERROR, str(error)))
         except (RepositoryError, OSError) as error:

@@ -1,7 +1,7 @@
 """Helps to propose steps that put text from agents and programs on the board.
 
-Such text has already been cleaned according to the built-in policy for secrets (``policy/text.py``), but the nodes may
-have further rules that forbid it.
+Such text has already been cleaned of secrets (``policy/text.py``), but the node that receives it may have a newer
+policy, which forbids it.
 """
 
 from __future__ import annotations

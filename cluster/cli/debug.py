@@ -21,7 +21,7 @@ from cluster.cli.health_survey import fetch_health_of_members
 from cluster.cli.member_transport import direct_to_node
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE
-from cluster.cli.policy import load_policy_or_exit
+from cluster.cli.policy import fetch_policy_or_use_built_in, load_policy_or_exit
 from cluster.shhh.scanner import Scanner
 from cluster.shhh.tree import decode_for_scanning
 from swoosh.client.tokens import (
@@ -90,7 +90,7 @@ def debug() -> None:
 )
 @click.option("--file", "files", type=EXISTING_FILE, multiple=True, help="A log or a swoosh.toml to add; repeatable.")
 @click.option(
-    "--policy", type=EXISTING_FILE, help="The policy that says which secrets to remove. Default: the built-in one."
+    "--policy", type=EXISTING_FILE, help="The policy that says which secrets to remove. Default: the cluster's."
 )
 @add_connection_options
 def bundle(connection: CommandConnection, out: Path, files: tuple[Path, ...], policy: Path | None) -> None:
@@ -98,7 +98,7 @@ def bundle(connection: CommandConnection, out: Path, files: tuple[Path, ...], po
 
     It asks every node, adds the files named with --file, and removes secrets.
     """
-    scanner = Scanner(load_policy_or_exit(policy))
+    scanner = Scanner(load_policy_or_exit(policy) if policy else fetch_policy_or_use_built_in(connection))
     found = {
         **run_async_command(_fetch_node_diagnostics(connection)),
         **{f"files/{n}-{path.name}": _read_log_tail(path) for n, path in enumerate(files, 1)},

@@ -347,7 +347,7 @@ class _GoalPlanningWatcher:
         if task.state != TaskState.OPEN:
             return None
         if why := task_wording.explain_pause_or_spent_budget(seen.board, seen.usage, now):
-            return f"{why}; {task_wording.suggest_command_to_resume_agents(seen.board.rules)}"
+            return f"{why}; {task_wording.suggest_command_to_resume_agents(seen.board)}"
         for last in (task.attempts or ())[-1:]:
             if last.ended_ms >= began_ms and last.cause in _CAUSES_NEEDING_PERSON:
                 return to_short_line(f"{last.agent} cannot plan: {last.reason}", 600)

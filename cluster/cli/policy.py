@@ -12,16 +12,18 @@ from typing import Any
 import click
 
 from cluster import config
-from cluster.cli.connection import CommandConnection, add_connection_options
-from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error
+from cluster.cli.connection import CommandConnection, add_connection_options, is_option_or_cluster_given
+from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE, exit_on_storage_error, run_async_command
+from cluster.cli.known_clusters import get_selected_cluster
 from cluster.cli.messages import exit_if_nothing_to_check, exit_with_error, print_message
 from cluster.cli.options import EXISTING_FILE
 from cluster.cli.output import output_option, print_result
 from cluster.cli.project_options import create_key_option
 from cluster.shhh import report, tree
 from cluster.shhh.policy import BUILT_IN, SecretPolicy
+from cluster.shhh.process_scanner import PROCESS_SCANNER
 from cluster.shhh.scanner import Scanner, SecretFinding
-from swoosh.client import Key
+from swoosh.client import ClientError, Key
 from swoosh.client.answers import FactAccepted, Unknown
 from swoosh.hashing import normalise
 
@@ -59,7 +61,12 @@ def show_policy(path: Path | None, output: str) -> None:
 
 @click.command(epilog="Example: swoosh scan README.md")
 @click.argument("path", type=click.Path(exists=True, path_type=Path))
-@click.option("--policy", "policy_path", type=EXISTING_FILE, help="A policy file. Default: the built-in policy.")
+@click.option(
+    "--policy",
+    "policy_path",
+    type=EXISTING_FILE,
+    help="A policy file. Default: the policy of your cluster, or without one the built-in policy.",
+)
 @click.option(
     "--report",
     "content",
@@ -79,7 +86,11 @@ def scan(
         raise click.UsageError("--report needs --key")
     with exit_on_storage_error():
         content = None if content is None else normalise(content, "--report")
-    found = load_policy_or_exit(policy_path)
+    has_cluster = is_option_or_cluster_given("endpoints") or get_selected_cluster(click.get_current_context()).endpoints
+    if policy_path is None and (content or has_cluster):
+        found = fetch_policy_or_use_built_in(connection, may_start=True)
+    else:
+        found = load_policy_or_exit(policy_path)
     try:
         files = tuple(tree.iter_files_to_scan(path))
         exit_if_nothing_to_check(files, f"{path} holds no file", NO_INPUT_EXIT_CODE)
@@ -130,6 +141,23 @@ def _send_finding_to_cluster(
     if not isinstance(answer, FactAccepted):
         exit_with_error(f"the finding was not recorded: {answer}")
     print_message(f"recorded as {answer.digest}")
+
+
+def fetch_policy_or_use_built_in(connection: CommandConnection, *, may_start: bool = False) -> SecretPolicy:
+    """Fetch the cluster's policy. If that fails, tell the user, and return the built-in policy.
+
+    With ``may_start``, start the repository's own nodes if they are stopped.
+    """
+
+    async def fetch() -> SecretPolicy:
+        async with connection.create_client(may_start=may_start) as client:
+            try:
+                await PROCESS_SCANNER.adopt_cluster_policy(client)
+            except ClientError as error:
+                print_message(f"Only the built-in policy applies; name the cluster's with --policy. Cause: {error}")
+        return PROCESS_SCANNER.scanner.policy
+
+    return run_async_command(fetch())
 
 
 def load_policy_or_exit(path: Path | None) -> SecretPolicy:

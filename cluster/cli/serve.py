@@ -57,6 +57,7 @@ from cluster.security import certificates, tls
 from cluster.security.node_key import NodeKey
 from cluster.security.renewal import NodeCertificateReloader, load_credentials_with_retry
 from cluster.security.tls import NodeTlsCredentials, PeerName
+from cluster.shhh.process_scanner import PROCESS_SCANNER
 from cluster.shhh.scanner import Scanner
 from cluster.storage import disk_usage, layout
 from cluster.storage.bootstrap import read_bootstrap
@@ -295,6 +296,7 @@ async def run_node(
             caller_certificate=caller_certificate,
         )
         node = Node(settings, genesis, chart, parts)
+        PROCESS_SCANNER.scanner = node.secret_check.scanner
         _configure_redacted_logging(node.secret_check.scanner, settings.node_id, clock)  # it takes up a changed policy
         _exit_if_configured_members_mismatch(settings, node)
         if path is not None:

@@ -204,6 +204,7 @@ def _add_tasks_from_plan(
 
     Give each task the fields in ``hints``, such as a priority or labels.
     """
+    from cluster.agents.compatibility.board import CompatibleBoard
     from cluster.agents.plans.applying import add_missing_plan_items
     from cluster.agents.plans.reading import read_plan
     from cluster.agents.policy.plans.summary import describe_parsed_plan
@@ -216,7 +217,7 @@ def _add_tasks_from_plan(
         for line in describe_parsed_plan(plan, all_notes=True):
             print_message(line)
         sync = run_with_cluster_client(
-            connection, lambda client: add_missing_plan_items(Board(client, project), [plan]), key
+            connection, lambda client: add_missing_plan_items(CompatibleBoard(client, project), [plan]), key
         )
     except ValueError as error:
         exit_with_error(str(error))

@@ -134,7 +134,8 @@ def budget(
         )
     if why := task_wording.explain_pause_or_spent_budget(source.board, source.snapshot.usage, source.now_ms):
         print_message(
-            f"{task_wording.capitalize_first_letter(why)}; {task_wording.suggest_command_to_resume_agents(rules)}."
+            f"{task_wording.capitalize_first_letter(why)}; "
+            f"{task_wording.suggest_command_to_resume_agents(source.board)}."
         )
     if warning := format_money_only_budget_warning(task, day) or (day_use and day_use.warning):
         print_message(warning)

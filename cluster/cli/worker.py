@@ -148,7 +148,7 @@ def receive(listen: str, root: Path, units: int, token: Path | None) -> None:
 @click.option("--repository", help="A git URL or a local path. Default: the project's own repository.")
 @click.option("--ref", default="HEAD", show_default=True, help="The branch, tag or commit.")
 @click.option("--follow", is_flag=True, help="Keep running, and build a new version each time the ref moves.")
-@click.option("--policy", type=EXISTING_FILE, help="The policy for the content. Default: the built-in one.")
+@click.option("--policy", type=EXISTING_FILE, help="The policy for the content. Default: the cluster's.")
 @work_directory_option
 @create_key_option("A key with the role proposer:ingestion")
 @add_connection_options
@@ -180,9 +180,15 @@ def ingest(
     except ValueError as error:
         raise click.BadParameter(f"--repository: {error}") from None
     git = GitRepositoryReader(SystemClock(), select_environment_variables(*INHERITED_GIT_VARIABLES))
-    scanner = Scanner(load_policy_or_exit(policy))
-    ingestion = IngestionWorker(git, Corpus(directory), repository=named, ref=ref, follow=follow, scanner=scanner)
-    _run_worker_or_exit(connection, key, project, lambda _: ingestion)
+    scanner = Scanner(load_policy_or_exit(policy)) if policy else None
+    _run_worker_or_exit(
+        connection,
+        key,
+        project,
+        lambda client: IngestionWorker(
+            client, git, Corpus(directory), repository=named, ref=ref, follow=follow, scanner=scanner
+        ),
+    )
 
 
 @worker.command(name="run", epilog="Example: swoosh worker run --project atlas --brief-file brief.md --key worker.pem")

@@ -19,6 +19,7 @@ from cluster.http import (
     outboxes,
     page,
     parameters,
+    policy,
     records,
     relay,
     responses,
@@ -65,7 +66,7 @@ if TYPE_CHECKING:
 routes = web.RouteTableDef()
 ROUTE_MODULES = (
     *(admin, board, earlier, health, hmmm, members, next_steps, outboxes),
-    *(page, records, state, tasks, transition, views, watch, windows),
+    *(page, policy, records, state, tasks, transition, views, watch, windows),
 )
 """Lists the modules whose routes the public HTTP application serves.
 

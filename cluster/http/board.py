@@ -73,9 +73,7 @@ async def get_board(request: web.Request) -> web.Response:
     """
     project = await read_requested_project_with_board(request)
     since, council = request.query.get("since", ""), describe_board_council(request.app[NODE_APP_KEY], project)
-    pieces = encode_board_changes(
-        request.app[BOARD_VERSIONS], project, council, since, build_read_origin_fields(request)
-    )
+    pieces = encode_board_changes(request.app[BOARD_VERSIONS], project, council, since, _build_node_fields(request))
     return responses.build_encoded_json_response(build_whole_or_streamed_body(request.app[NODE_APP_KEY].clock, pieces))
 
 
@@ -91,9 +89,14 @@ async def get_board_excerpt(request: web.Request) -> web.Response:
     if len(names) > NAMED_MAX:
         raise Malformed(f"tasks: expected at most {NAMED_MAX} ids, got {len(names)}")
     project = await read_requested_project_with_board(request)
-    as_of = build_read_origin_fields(request)
+    as_of = _build_node_fields(request)
     pieces = encode_board_excerpt(await load_board_snapshot(request.app, project), project, names, each, as_of)
     return responses.build_encoded_json_response(build_whole_or_streamed_body(request.app[NODE_APP_KEY].clock, pieces))
+
+
+def _build_node_fields(request: web.Request) -> dict[str, object]:
+    policy = request.app[NODE_APP_KEY].secret_check.scanner.policy
+    return {**build_read_origin_fields(request), "policy_hash": policy.hash}
 
 
 async def read_requested_project_with_board(request: web.Request) -> state.Project:

@@ -17,7 +17,16 @@ from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.machine import Machine
 from swoosh.merkle import MerkleMap
 from swoosh.retention import get_last_erasure
-from swoosh.state import BoardTask, MergeQueue, Project, ProjectOutline, ProjectUsage, Tasks, as_project
+from swoosh.state import (
+    BoardTask,
+    MergeQueue,
+    Project,
+    ProjectOutline,
+    ProjectUsage,
+    Tasks,
+    as_project,
+    find_project_hold,
+)
 
 BOARD_VERSIONS_MAX = 4_096
 """A node keeps this many earlier board versions, counted over all projects.
@@ -111,7 +120,8 @@ class IndexedBoardCache:
         if keep:
             self._latest[project.id] = board.entries, tasks
         queue, usage = board.queue or MergeQueue(), board.usage or ProjectUsage()
-        return FullBoardSnapshot(BoardSnapshot(board.rules, tasks, council), queue, usage, board.pools or {})
+        hold = find_project_hold(as_project(project.regions))
+        return FullBoardSnapshot(BoardSnapshot(board.rules, tasks, council, hold), queue, usage, board.pools or {})
 
 
 def _update_indexed_tasks(

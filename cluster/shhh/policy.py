@@ -204,7 +204,7 @@ class SecretPolicy:
     """
 
     def __init__(self, document: PolicyDocument | None = None) -> None:
-        contents = document or PolicyDocument(BUILT_IN_POLICY_VERSION)
+        contents = self.document = document or PolicyDocument(BUILT_IN_POLICY_VERSION)
         self.version = contents.version
         self.rules = (*BUILT_IN_RULES, *contents.rules)
         lines = (*contents.verdicts, *DEFAULT_VERDICT_LINES)

@@ -106,7 +106,10 @@ class CouncilService:
         corpus, orders = Corpus(folder), ExecutionSettings(terms={"claim_ms": CLAIM_TIMEOUT_MS}, follow=True)
         self._parts: tuple[StepDecider, ...] = (
             IngestionWorker(
-                GitRepositoryReader(clock, select_environment_variables(*INHERITED_GIT_VARIABLES)), corpus, follow=True
+                client,
+                GitRepositoryReader(clock, select_environment_variables(*INHERITED_GIT_VARIABLES)),
+                corpus,
+                follow=True,
             ),
             FolderEnvironmentWorker(board.project, corpus, folder / "files"),
             ExecutionWorker(client, board.project, corpus, orders, clock),

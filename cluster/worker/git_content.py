@@ -1,8 +1,8 @@
 """Implements ``CouncilRepository`` with the repository in which a project's work is merged.
 
-Files are read from git's objects, and nothing is checked out or copied. Each file is hashed and scanned only once, so a
-new version costs as much as the files that have changed. Workspaces are made by git, so links and LFS pointers are
-content like any other here.
+Files are read from git's objects, and nothing is checked out or copied. Each file is hashed and scanned once for each
+policy, so a new version costs as much as the files that have changed. Workspaces are made by git, so links and LFS
+pointers are content like any other here.
 """
 
 from __future__ import annotations
@@ -44,6 +44,7 @@ class _GitTreeEntry(NamedTuple):
 class _ScannedFile(NamedTuple):
     entry: ContentTreeEntry
     findings: tuple[SecretFinding, ...]
+    policy_hash: str
 
 
 class GitContent:
@@ -96,7 +97,8 @@ class GitContent:
             "ls-tree", "-r", "-z", "-l", "--full-tree", parsed.commit
         )
         entries = list(map(_parse_ls_tree_line, listed))
-        files = {each: self._files[each] for each in entries if each in self._files}
+        policy_hash = get_secret_scanner().policy.hash
+        files = {each: file for each in entries if (file := self._files.get(each)) and file.policy_hash == policy_hash}
         files |= {each: _hash_and_scan_file(each, each.object.encode()) for each in entries if each.kind == SUBMODULE}
         for batch in _split_into_batches([each for each in entries if each not in files]):
             contents = await self._branches.git.read_blobs(each.object for each in batch)
@@ -130,7 +132,8 @@ def _hash_and_scan_file(listed: _GitTreeEntry, data: bytes) -> _ScannedFile:
     entry = ContentTreeEntry(
         listed.path.encode(errors="surrogateescape"), listed.kind, compute_file_digest([data]).removeprefix(HASH_PREFIX)
     )
+    scanner = get_secret_scanner()
     if listed.kind == SUBMODULE:
-        return _ScannedFile(entry, ())
+        return _ScannedFile(entry, (), scanner.policy.hash)
     location = unicodedata.normalize("NFC", replace_unprintable(listed.path))
-    return _ScannedFile(entry, tuple(get_secret_scanner().scan_lines(decode_for_scanning(data), location)))
+    return _ScannedFile(entry, scanner.scan_lines(decode_for_scanning(data), location), scanner.policy.hash)

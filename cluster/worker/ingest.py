@@ -23,7 +23,7 @@ from typing import Any
 import msgspec
 
 from cluster.network.repositories import parse_repository_address
-from cluster.shhh.policy import BUILT_IN
+from cluster.shhh.process_scanner import PROCESS_SCANNER
 from cluster.shhh.report import breach, select_quarantining_findings
 from cluster.shhh.scanner import Scanner, SecretFinding
 from cluster.shhh.tree import decode_for_scanning
@@ -32,7 +32,7 @@ from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWa
 from cluster.worker.content import SUBMODULE, ContentTreeEntry
 from cluster.worker.corpus import ContentMissing, Corpus
 from cluster.worker.repository import GitRepositoryReader, RepositoryUnreachable, UnacceptableContent
-from swoosh.client import State
+from swoosh.client import Client, State
 from swoosh.client.tasks import HOLD_REGIONS
 from swoosh.commit_source import CommitSource
 from swoosh.guards import is_finding_released_or_allowed
@@ -41,7 +41,6 @@ from swoosh.state import Policy
 REF_POLL_SECONDS = 30.0
 _ISSUE_URL_MARKER = "/issues/"
 """Recognises the URL of an issue, which contains this text at GitHub, GitLab, Gitea and Forgejo."""
-BUILT_IN_SCANNER = Scanner(BUILT_IN)
 
 
 class IngestionWorker:
@@ -52,24 +51,25 @@ class IngestionWorker:
             the project's own repository.
         ref: Names the branch, tag, full ref name or commit.
         follow: Says whether to ingest a new version each time the ref moves.
-        scanner: Finds secrets in the documents.
+        scanner: Finds secrets in the documents. Without it, the cluster's policy applies.
     """
 
     regions: tuple[str, ...] = ("Meta", "Ingestion", "Execution", *HOLD_REGIONS)
 
     def __init__(
         self,
+        client: Client,
         git: GitRepositoryReader,
         corpus: Corpus,
         *,
         repository: str | None = None,
         ref: str = "HEAD",
         follow: bool = False,
-        scanner: Scanner = BUILT_IN_SCANNER,
+        scanner: Scanner | None = None,
     ) -> None:
-        self._git, self._corpus = git, corpus
+        self._client, self._git, self._corpus = client, git, corpus
         self._repository, self._ref = repository, ref
-        self._follow, self._scanner = follow, scanner
+        self._follow, self._scanner = follow, scanner or PROCESS_SCANNER.scanner
         self._failed: tuple[CommitSource, str] | None = None
         self._newest: CommitSource | None = None
         self._followed: CommitSource | None = None
@@ -128,6 +128,7 @@ class IngestionWorker:
             candidate = ingestion["Candidate"]
             entries = await self._load_or_fetch_tree(candidate, source)
             if phase == "VALIDATE":
+                await PROCESS_SCANNER.adopt_cluster_policy(self._client)
                 return self._decide_validation_step(entries, policy)
             self._corpus.store_index(candidate)
             return WorkerStep("INGESTION_INDEXED", {"content_hash": candidate})

@@ -18,7 +18,7 @@ from swoosh.client.client import Client
 from swoosh.client.task_index import IndexedTasks
 from swoosh.old_names import restore_old_names
 from swoosh.outcome import Code
-from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectUsage, TaskRules
+from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectHold, ProjectUsage, TaskRules
 
 READS_BEFORE_BOARD_ROUTE_RETRY = 50
 """Sets how many reads of the board use ``GET /state`` after a node has turned out to lack ``GET /board``.
@@ -30,7 +30,7 @@ The client then tries ``GET /board`` again, because the node may have been upgra
 class VersionedBoard(NamedTuple):
     """Holds one version of a project's board.
 
-    Callers must not modify ``tasks``. The hash ``version`` does not cover ``council``.
+    Callers must not modify ``tasks``. The hash ``version`` does not cover ``council`` and the fields after it.
     """
 
     version: str
@@ -40,6 +40,8 @@ class VersionedBoard(NamedTuple):
     usage: ProjectUsage
     pools: Mapping[str, AgentPool]
     council: BoardCouncil | None = None
+    hold: ProjectHold | None = None
+    policy_hash: str | None = None
 
 
 class _BoardChanges(ResponseWithHlc, frozen=True):
@@ -57,6 +59,8 @@ class _BoardChanges(ResponseWithHlc, frozen=True):
     usage: ProjectUsage | None = None
     pools: dict[str, AgentPool] = msgspec.field(default_factory=dict)
     council: BoardCouncil | None = None
+    hold: ProjectHold | None = None
+    policy_hash: str | None = None
 
 
 _EMPTY_BOARD = VersionedBoard("", TaskRules(), IndexedTasks.from_tasks({}), MergeQueue(), ProjectUsage(), {})
@@ -140,7 +144,17 @@ def _apply_board_changes(known: VersionedBoard, changes: _BoardChanges) -> Versi
     base = _EMPTY_BOARD if changes.whole else known
     tasks = _apply_task_changes(base.tasks, changes.tasks) if changes.tasks else base.tasks
     queue, usage = changes.queue or base.queue, changes.usage or base.usage
-    return VersionedBoard(changes.version, changes.rules, tasks, queue, usage, changes.pools, changes.council)
+    return VersionedBoard(
+        changes.version,
+        changes.rules,
+        tasks,
+        queue,
+        usage,
+        changes.pools,
+        changes.council,
+        changes.hold,
+        changes.policy_hash,
+    )
 
 
 def _apply_task_changes(tasks: IndexedTasks, changes: Mapping[str, BoardTask | None]) -> IndexedTasks:

@@ -48,6 +48,7 @@ from swoosh.state import (
     LineComment,
     MergeQueue,
     MergeWarning,
+    ProjectHold,
     ProjectUsage,
     ProposedTask,
     PullContent,
@@ -97,15 +98,25 @@ class BoardSnapshot(_RulesAndTasks):
     changed the dict. They leave out tasks that were ``removed`` after the retention period. Removed tasks stay in the
     dict, because other tasks may refer to them.
 
-    ``council`` is the council that works on the board, if any. It is an attribute and not an item of the tuple, because
-    callers unpack the tuple into rules and tasks.
+    ``council`` is the council that works on the board, if any. ``hold`` says why no agent may run, and ``policy_hash``
+    names the node's policy for secrets; nodes up to 0.11 send neither. These are attributes and not items of the tuple,
+    because callers unpack the tuple into rules and tasks.
     """
 
     council: BoardCouncil | None = None
+    hold: ProjectHold | None = None
+    policy_hash: str | None = None
 
-    def __new__(cls, rules: TaskRules, tasks: dict[str, BoardTask], council: BoardCouncil | None = None) -> Self:
+    def __new__(
+        cls,
+        rules: TaskRules,
+        tasks: dict[str, BoardTask],
+        council: BoardCouncil | None = None,
+        hold: ProjectHold | None = None,
+        policy_hash: str | None = None,
+    ) -> Self:
         board = super().__new__(cls, rules, tasks)
-        board.council = council
+        board.council, board.hold, board.policy_hash = council, hold, policy_hash
         return board
 
     @property
@@ -197,6 +208,8 @@ class _ExcerptResponse(ResponseWithHlc, frozen=True):
     usage: ProjectUsage = ProjectUsage()
     pools: dict[str, AgentPool] = msgspec.field(default_factory=dict)
     council: BoardCouncil | None = None
+    hold: ProjectHold | None = None
+    policy_hash: str | None = None
 
 
 class Report(NamedTuple):
@@ -330,7 +343,9 @@ class Board:
     async def snapshot(self) -> FullBoardSnapshot:
         """Read the board, the merge queue, the usage and the agent pools, all at the same moment."""
         board = await self._view.read(self.client, self.project)
-        seen = BoardSnapshot(board.rules, IndexedTasks.from_tasks(board.tasks), board.council)
+        seen = BoardSnapshot(
+            board.rules, IndexedTasks.from_tasks(board.tasks), board.council, board.hold, board.policy_hash
+        )
         return FullBoardSnapshot(seen, board.queue, board.usage, board.pools)
 
     async def excerpt(self, *names: str, each: int = 0) -> BoardExcerpt:
@@ -356,7 +371,7 @@ class Board:
             return BoardExcerpt(board, list(dict.fromkeys(shown)), queue, usage, pools)
         tasks = IndexedTasks.from_tasks(sort_by_task_number(answer.tasks))
         tasks.totals = TaskCounts(answer.counts, answer.finished, answer.removed)
-        board = BoardSnapshot(answer.rules, tasks, answer.council)
+        board = BoardSnapshot(answer.rules, tasks, answer.council, answer.hold, answer.policy_hash)
         return BoardExcerpt(board, answer.shown, answer.queue, answer.usage, answer.pools)
 
     async def hold(self) -> str:

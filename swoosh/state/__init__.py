@@ -88,6 +88,7 @@ from swoosh.state.hashes import (
     compute_region_hash,
     compute_state_hash,
 )
+from swoosh.state.hold import ProjectHold, derive_hold_from_phases, find_project_hold
 from swoosh.state.ingestion import ContentVersion, IngestionRegion
 from swoosh.state.license import LicenseRegion
 from swoosh.state.lifecycle import LifecycleRegion, MetaRegion
@@ -232,6 +233,7 @@ __all__ = [
     "PolicyFinding",
     "Project",
     "ProjectHeadRow",
+    "ProjectHold",
     "ProjectOutline",
     "ProjectRegions",
     "ProjectUsage",
@@ -287,6 +289,8 @@ __all__ = [
     "convert_decode_errors",
     "decode_head_row",
     "derive_control_flags",
+    "derive_hold_from_phases",
+    "find_project_hold",
     "get_http_field_names",
     "get_regions_in_use",
     "get_regions_type",

@@ -23,6 +23,7 @@ from cluster.http.bodies import board
 from cluster.http.windows import describe_open_windows
 from cluster.node.boards import BoardVersionCache, IndexedBoardCache
 from cluster.runtime.clock import SystemClock
+from cluster.shhh.policy import BUILT_IN
 from cluster.worker.common import StepDecider, WorkerDone, run_worker_loop
 from swoosh import state
 from swoosh.client import Client, Key, State
@@ -53,6 +54,7 @@ class World(SystemClock):
         said: the messages of the workers.
         sent: every proposal a worker sent.
         forbidden: what the nodes' policy allows in no proposal.
+        unknown_fields: those of the board that the node does not send, like one of an earlier release.
     """
 
     def __init__(self, *, windows: str = "always_open") -> None:
@@ -61,7 +63,8 @@ class World(SystemClock):
         self.said: list[str] = []
         self.sent: list[dict[str, Any]] = []
         self.busy = True
-        self.forbidden = "\0"
+        self.unknown_fields: tuple[str, ...] = ()
+        self.forbidden, self.policy = "\0", BUILT_IN
         self.versions, self._indexed = BoardVersionCache(), IndexedBoardCache()
         self._beats = cycle(BEATS)
         self._slept = 0.0
@@ -119,6 +122,10 @@ class World(SystemClock):
                 return self._judge(json.loads(body or b""))
             case "GET", "/health":
                 return 200, {"cluster_id": self.solo.machine.cluster_id}
+            case "GET", "/wal":  # as behind a proxy that blocks it; a merger then goes on without certificates
+                return 404, {}
+            case "GET", "/policy":
+                return 200, {"policy": msgspec.to_builtins(self.policy.document), "policy_hash": self.policy.hash}
             case "GET", "/windows":
                 active = self.regions.execution.active_window_id
                 return 200, describe_open_windows(active, self.solo.machine.registry, self.solo.now_ms)
@@ -141,14 +148,16 @@ class World(SystemClock):
         project = self.solo.machine.project(query["project"])
         assert project is not None
         council = build_board_council(state.as_project(project.regions), self.solo.machine.registry, self.solo.now_ms)
+        node = {"policy_hash": self.policy.hash}
         if path == "/board":
-            pieces = board.encode_board_changes(self.versions, project, council, query.get("since", ""), {})
+            pieces = board.encode_board_changes(self.versions, project, council, query.get("since", ""), node)
         else:
             snapshot = run_without_pauses(self._indexed.build_snapshot_in_steps(project, council))
             pieces = board.encode_board_excerpt(
-                snapshot, project, query.get("tasks", "").split(","), int(query["each"]), {}
+                snapshot, project, query.get("tasks", "").split(","), int(query["each"]), node
             )
-        return 200, json.loads(b"".join(pieces))
+        body = json.loads(b"".join(pieces))
+        return 200, {name: value for name, value in body.items() if name not in self.unknown_fields}
 
     def _state(self, project: str, asked: str) -> dict[str, Any]:
         """The regions asked for, as a node serves them, or all."""

@@ -13,6 +13,7 @@ from swoosh.entry import ProposalItem
 from swoosh.hashing import digest
 from swoosh.outcome import Code, Refused, build_not_admitted_response
 from tests.helpers.desk import KEYS, Desk
+from tests.helpers.restrictions import OWN_POLICY
 from tests.helpers.secrets import A20, CANARY, OPENAI
 from tests.http.conftest import Caller, Serve
 
@@ -330,3 +331,9 @@ async def test_a_request_with_a_secret_never_reaches_the_log(serve: Serve) -> No
     reply = await ask.post("/transition", proposal)
     assert reply.body["code"] == "QUARANTINED" and is_clean(desk, ask)
     assert not [item for item in seen if isinstance(item, ProposalItem) and CANARY.encode() in item.sent]
+
+
+async def test_the_policy_that_a_board_names_can_be_fetched(serve: Serve) -> None:
+    ask = await serve(Desk(policy=OWN_POLICY))
+    served, board = (await ask.get("/policy")).body, (await ask.get("/board")).body
+    assert decode_policy(served["policy"]).hash == served["policy_hash"] == board["policy_hash"] == OWN_POLICY.hash

@@ -11,6 +11,7 @@ from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.mutants import MUTANTS
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.pushes import WAITED, WITHHELD
+from chaos.simulation.agents.restriction_checks import HELD_AGAIN, STOPPED_BY_HOLD, UNTRUSTED
 from chaos.simulation.agents.truth import Guarantee
 from tests.simulation.command import simulate, trace_of
 
@@ -66,6 +67,14 @@ def test_pull_requests_follow_their_dependencies_and_people():
     result = run(agent_plans.make(68))
     assert result.violation is None, "\n".join([*result.events, str(result.violation)])
     assert {STACKED, REBUILT_REQUEST, KEPT_COMMITS} <= result.told.keys()
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("seed", [25, pytest.param(57, marks=pytest.mark.extended)])
+def test_merges_and_pushes_obey_the_rules_in_force(seed):
+    result = run(agent_plans.make(seed))
+    assert result.violation is None, "\n".join([*result.events, str(result.violation)])
+    assert {HELD_AGAIN, STOPPED_BY_HOLD, UNTRUSTED} <= result.told.keys()
 
 
 def test_each_guarantee_has_a_planted_bug():

@@ -33,7 +33,8 @@ async def test_the_files_of_the_pinned_version_are_the_environment(upstream: Rep
     steer.drive(world.solo, lambda regions: regions.boot.phase == "LICENSED")
     assert isinstance(await part.decide(seen(world)), WorkerWait)
     await world.run(
-        "ivy", lambda _: IngestionWorker(git(), corpus, repository=parse_repository_address(str(upstream.path)))
+        "ivy",
+        lambda client: IngestionWorker(client, git(), corpus, repository=parse_repository_address(str(upstream.path))),
     )
     due = await part.decide(seen(world))
     assert isinstance(due, WorkerStep)

@@ -3,8 +3,10 @@
 import pytest
 
 from cluster.agents.councils.interfaces import CommitMissing
+from cluster.agents.policy.text import get_secret_scanner
 from cluster.worker.git_content import GitContent
 from swoosh.state import TaskRules
+from tests.helpers.restrictions import OWN_POLICY, OWN_SECRET
 from tests.helpers.secrets import pem
 from tests.helpers.workspaces import User
 
@@ -26,3 +28,13 @@ async def test_the_hash_follows_the_files_and_a_key_is_found(tmp_path, monkeypat
     assert not await content.scan_for_secrets(without_key)
     with pytest.raises(CommitMissing):
         await content.fetch_and_hash_commit_files("https://git.example/atlas")
+
+
+async def test_unchanged_files_are_scanned_again_under_a_new_policy(tmp_path, monkeypatch):
+    user = User(tmp_path, monkeypatch)
+    user.sh(f"echo {OWN_SECRET} > client; git add -A; git commit -q -m Change")
+    content = GitContent(await user.workspaces(), 60, print)
+    source = await content.find_start_commit_address(TaskRules(base="main"))
+    assert not await content.scan_for_secrets(source)
+    get_secret_scanner().use(OWN_POLICY)
+    assert [each.rule for each in await content.scan_for_secrets(source)] == ["acme-key"]

@@ -20,7 +20,8 @@ from swoosh.client import State
 from swoosh.commit_source import CommitSource
 from swoosh.outcome import Accepted
 from tests.helpers.gits import Repository, git
-from tests.helpers.worker_world import World, seen
+from tests.helpers.restrictions import OWN_POLICY, OWN_SECRET
+from tests.helpers.worker_world import World, sdk, seen
 
 
 class Enough(Exception):
@@ -47,7 +48,9 @@ class Desk:
         self.world.sleep = self._sleep  # type: ignore[method-assign]
 
     def worker(self, *, follow: bool = False, ref: str = "main") -> IngestionWorker:
-        return IngestionWorker(git(self.bounds), self.corpus, repository=self.url, ref=ref, follow=follow)
+        return IngestionWorker(
+            sdk(self.world, "ivy"), git(self.bounds), self.corpus, repository=self.url, ref=ref, follow=follow
+        )
 
     async def ingest(self, *, follow: bool = False, worker: IngestionWorker | None = None) -> WorkerDone | None:
         """Run the worker until it is done, or only waits; then return None."""
@@ -364,3 +367,10 @@ async def test_a_new_worker_fetches_the_version_that_a_rollback_has_restored(des
     desk.upstream.commit({"README.md": "mended\n"})
     await desk.ingest(follow=True)
     assert desk.corpus.read_document_by_name(desk.region.content_hash, "README.md") == b"mended\n"
+
+
+async def test_content_is_scanned_with_the_clusters_policy(desk: Desk) -> None:
+    desk.world.policy = OWN_POLICY
+    desk.upstream.commit({"client.py": OWN_SECRET})
+    await desk.ingest()
+    assert [each.rule for each in desk.world.regions.policy.findings] == ["acme-key"]

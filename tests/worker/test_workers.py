@@ -40,8 +40,8 @@ async def carry(
 ) -> WorkerDone:
     """Both workers, one after the other, as a shell script would call them."""
     corpus = Corpus(work)
-    ingest = IngestionWorker(git(bounds), corpus, repository=parse_repository_address(str(repository.path)))
-    await world.run("ivy", lambda _: ingest)
+    address = parse_repository_address(str(repository.path))
+    await world.run("ivy", lambda client: IngestionWorker(client, git(bounds), corpus, repository=address))
     orders = ExecutionSettings(TOOLS, terms={"claim_beats": 8})
     return await world.run("pam", lambda client: ExecutionWorker(client, "default", corpus, orders, world))
 

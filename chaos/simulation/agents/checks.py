@@ -224,7 +224,7 @@ class AgentChecks:
             self._broken(Guarantee.INDEPENDENT_APPROVAL, f"{judge} has approved {name}, but meant: {', '.join(acts)}")
 
     def _on_accepted(self, name: str, task: BoardTask) -> None:
-        if self._person in task.verdicts:
+        if self._world.operators & task.verdicts.keys():
             return
         if len(task.verdicts) < self._world.board.rules.approvals:
             self._broken(Guarantee.INDEPENDENT_APPROVAL, f"{name} is accepted with {len(task.verdicts)} approvals")
@@ -317,6 +317,8 @@ class AgentChecks:
             if task.goal or budgets.task_spent(self._world.board.rules, task) or reviews >= REVIEWS_MAX:
                 return True
             if (council := self._world.board.council) and council.lacks_reviewers(task, self._world.board.rules):
+                return True
+            if self._world.has_restrictions and task.holds:  # see RestrictionChecks
                 return True
             is_undecided = any(run.act in _UNDECIDED for run in self._reviews(name, task.commit))
             return is_undecided or SECRET in self._new_lines(task.commit)

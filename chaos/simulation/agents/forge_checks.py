@@ -13,7 +13,7 @@ from chaos.simulation.agents.forge import Site
 from chaos.simulation.agents.git import Tree, lines
 from chaos.simulation.agents.maintainer import Maintainer
 from chaos.simulation.agents.merge_checks import MergeChecks
-from chaos.simulation.agents.truth import BASE, SECRET, Guarantee, ProgramRun, World
+from chaos.simulation.agents.truth import BASE, OWN_SECRET, SECRET, Guarantee, ProgramRun, World
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptOutcome, AttemptRole, BoardTask, TaskState
 
@@ -124,7 +124,7 @@ class ForgeChecks(MergeChecks):
             if wrong := sorted(
                 line
                 for line in self._own_lines(world.board.tasks[name].commit)
-                if not found[line] or (found[line] > 1 and line != SECRET)
+                if not found[line] or (found[line] > 1 and line not in (SECRET, OWN_SECRET))
             ):
                 self._broken(Guarantee.DELIVERED, f"{BASE} does not have {wrong} of {name} exactly once")
 

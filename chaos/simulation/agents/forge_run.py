@@ -108,7 +108,8 @@ class ForgeSimulation(AgentSimulation):
                     shared = ("shared",) if name in step.with_["sharing"] else ()
                     world.natures[name] = Nature(Trait.PLAIN, tuple(after[name]), shared)
                 tasks = [{"id": name, "title": f"Do {name}", "after": after[name]} for name in sorted(after)]
-                self._start(self._person.step(self._person.board.add, tasks))
+                if tasks:
+                    self._start(self._person.step(self._person.board.add, tasks))
             case "maintain":
                 self._maintainer.act(step.with_["how"])
             case "forge_away":

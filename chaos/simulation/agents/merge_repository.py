@@ -11,8 +11,9 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 
 from chaos.simulation.agents.git import Tree, changed_paths, merged_files
 from chaos.simulation.agents.pull_commits import FakePullCommits
-from chaos.simulation.agents.repository import DISK_FULL_MESSAGE, Clone
+from chaos.simulation.agents.repository import DISK_FULL_MESSAGE, Clone, find_added_secrets
 from cluster.agents.checks.result import CheckResult
+from cluster.agents.git.remote import raise_if_pushes_banned
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, TrialMerge
 from cluster.agents.policy.applications.migrations import MigrationConflict, find_migration_conflict
@@ -91,6 +92,8 @@ class FakeMergeRepository:
 
     async def move_branch_if_unchanged(self, branch: str, commit: str, old: str) -> bool:
         async with self._call("move"):
+            if self._clone.asks_before_pushing:
+                await raise_if_pushes_banned()
             self._require(*filter(None, [commit]))
             tip = self._fetch(branch).get(branch, "")
             if self._is_checked_out(branch):
@@ -181,6 +184,9 @@ class FakeMergeRepository:
         async with self._call("changed_files"):
             self._require(one, other)
             return changed_paths(self._objects.files(one), self._objects.files(other))
+
+    async def find_added_secrets(self, before: str, after: str) -> Collection[tuple[str, str]]:
+        return find_added_secrets(*self._sides(CommitChange(before, after)))
 
     async def history(
         self,

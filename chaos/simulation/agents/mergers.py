@@ -42,7 +42,8 @@ class MergerProcess(Process):
 
     def __init__(self, terminal: MergerTerminal) -> None:
         super().__init__(terminal)
-        self._repository = FakeMergeRepository(self.clone, self._git_call, self._check, self._on_move)
+        self._repository = FakeMergeRepository(self.clone, self._git_call, self._check, self._report_move)
+        self._last_call_ended = 0.0
         self._entries_known = 0
         """How many entries the log had when the last call to git ended. Later ones may be unknown here."""
         self.loses_answer = False
@@ -64,11 +65,15 @@ class MergerProcess(Process):
         terminal.checks.on_call(terminal.name)
         await self._call(self._context.chance.between(*GIT_SECONDS, "git", self._name, self._calls))
         yield
-        self._entries_known = len(self._world.boards)
+        self._entries_known, self._last_call_ended = len(self._world.boards), self._world.now
         await self._call(0.0)
         if self.loses_answer and name != "forget":  # which ignores errors
             self.loses_answer = False
             raise RemoteUnavailable("the connection was reset")
+
+    def _report_move(self, branch: str, old: str, new: str) -> None:
+        self._on_move(branch, old, new)
+        self._world.on_merger_move(branch, old, new, self._last_call_ended)
 
     def _on_move(self, branch: str, old: str, new: str) -> None:
         self._world.note(self.terminal.name, f"moves the target from {old[:8] or 'nothing'} to {new[:8]}")

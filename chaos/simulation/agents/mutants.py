@@ -12,7 +12,7 @@ from typing import Any
 
 from msgspec import structs
 
-from chaos.simulation.agents import forge_bugs, history_bugs, pushes
+from chaos.simulation.agents import forge_bugs, history_bugs, pushes, restriction_bugs
 from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant
 from chaos.simulation.planting import disable_guard, substitute, wrap, wrap_rule
@@ -549,6 +549,21 @@ MUTANTS = {
         ("push-withheld-work", 6, "held work is pushed before anybody has allowed it", pushes.push_withheld_work),
     ),
     **_of(
+        Guarantee.RULES_IN_FORCE,
+        ("judge-only-at-submission", 10, "a merger ignores new rules", restriction_bugs.judge_only_at_submission),
+        ("count-revoked-approvals", 10, "a revoked key still approves", restriction_bugs.count_revoked_approvals),
+        (
+            "count-revoked-permissions",
+            10,
+            "a revoked key still allows a push",
+            restriction_bugs.count_revoked_permissions,
+        ),
+        ("keep-the-built-in-policy", 10, "the cluster's policy is ignored", restriction_bugs.keep_the_built_in_policy),
+        ("push-in-a-quarantine", 10, "saved work is pushed in a quarantine", restriction_bugs.push_in_a_quarantine),
+        ("flag-no-merge", 10, "an unapproved merge looks like any other", restriction_bugs.flag_no_merge),
+        ("trust-outsiders", 10, "an outsider's task is trusted", restriction_bugs.trust_outsiders),
+    ),
+    **_of(
         Guarantee.LABELS,
         (
             "ignore-labels",
@@ -559,6 +574,7 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.BUDGETS,
+        ("miss-a-hold", 10, "programs run on in a hold", restriction_bugs.miss_a_hold),
         ("claim-while-paused", 8, "a pause does not keep agents from claiming", _claim_while_paused),
         ("claim-over-budget", 32, "a spent day does not keep agents from claiming", _claim_over_budget),
         ("review-regardless", 950, "reviewers ignore the pause and the day's budget", _ignore_holds),

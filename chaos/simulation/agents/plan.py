@@ -6,7 +6,7 @@ tasks and much trouble for mergers, and leaves the pools in peace. In another th
 half of those have no faults. Every fourth seed that is not about the merge queue also has priorities, labels, file
 hints and two kinds of agents, and every fifth a plan file and goals. In three of ten, workers test their work before
 the review. In place of all that, one seed in eight has a user who squashes, rebases and rewrites their branch, and
-another has a forge.
+another has a forge. In five of 64, rules and keys change, and the project is put on hold.
 """
 
 from __future__ import annotations
@@ -20,7 +20,16 @@ import msgspec
 from chaos.simulation import plan as plans
 from chaos.simulation.agents.maintainer import ACTS
 from chaos.simulation.agents.rewriting import WAYS, WAYS_TO_TAKE
-from chaos.simulation.agents.truth import REVIEW_HABITS, WORK_HABITS, Act, Trait, Work
+from chaos.simulation.agents.truth import (
+    MIGRATIONS,
+    OWN_SECRET,
+    REVIEW_HABITS,
+    WORK_HABITS,
+    WORKFLOWS,
+    Act,
+    Trait,
+    Work,
+)
 from chaos.simulation.plan import Draft, Http, Plan, Step
 
 SECONDS = 300.0
@@ -397,10 +406,57 @@ def _forge(draft: Draft) -> None:
             KINDS[name](draft)
 
 
+# --- restrictions -----------------------------------------------------------------------------------------------------
+
+
+def has_restrictions(seed: int) -> bool:
+    """Whether rules and keys change in the run of this seed."""
+    return seed % 64 in (25, 42, 50, 57, 58)
+
+
+def _restrictions(draft: Draft, *, at_a_forge: bool) -> None:
+    """Tasks, some by outsiders, do what is forbidden later: at any time, or between two calls of a merger."""
+    chance, end = draft.chance, 0.5 * plans.SECONDS
+    approvals = chance.choice([0, 1, 1])
+    draft.add("rules", at=0.0, approvals=approvals, tries=3)
+    draft.add("restrictions", at=0.0)
+    for number, role in enumerate(["work", "work", "review"][: 2 + approvals]):
+        draft.add("pool", f"p{number}", at=0.0, role=role, adapter=True, machine=number % 2, count=1, lease=60)
+    for number in draft.times(1, 2):
+        draft.add("merger", f"m{number}", at=0.0, machine=number)
+    if at_a_forge:
+        draft.add("forge", at=0.0, stacks=True, after={}, sharing=[])
+        for _ in draft.times(4, 8):
+            draft.add("maintain", at=draft.between(0.3, 1.2) * end, how="merge")
+    else:
+        draft.add("scan_pushes", at=0.0)
+        draft.add("refuse_pushes", seconds=draft.between(5.0, 40.0), at=draft.between(0.0, end))
+    for number in draft.times(6, 9):
+        name, kind = f"t{number}", chance.choice([MIGRATIONS, WORKFLOWS, OWN_SECRET, None])
+        work: dict[str, Any] = {"own_secret": True} if kind == OWN_SECRET else {"files": [kind + name] if kind else []}
+        at, hints = draft.between(0.0, end) * chance.random(), {"outside": chance.random() < 0.3}
+        draft.add("task", name, at=at, trait="plain", needs=[], shares_a_file=False, hints=hints, **work)
+    for number in draft.times(2, 4):
+        role = chance.choice(["operator", "agent"])
+        draft.add("deputy", f"d{number}", draft.between(0.0, 15.0), at=draft.between(0.0, end), role=role)
+    draft.add("edit_outside", at=0.0)
+    draft.add("help")
+    calls = ("check", "write" if at_a_forge else "commit", "move")
+    changes = [("protect", MIGRATIONS), ("protect", WORKFLOWS)]
+    for do, to in (*changes, *((each, "") for each in ("forbid", "revoke", "quarantine", "hold", "kill"))):
+        aim: dict[str, Any] = {"at_call": chance.choice(calls), "calls": chance.randrange(4)}
+        at = draft.between(0.0, 0.7 * end)
+        if chance.random() < 0.85:
+            draft.add(do, to, draft.between(5.0, 40.0), at=at, **(aim if chance.random() < 0.6 else {}))
+
+
 def make(seed: int, nodes: int = 3) -> Plan:
     """The plan of a seed. Four in five have a single node, as `swoosh up` has by default."""
     if seed % 32 == 6:
         _pushes(draft := Draft(seed, 1))
+        return with_steps(seed, 1, Http(), stretch_steps(draft))
+    if has_restrictions(seed):
+        _restrictions(draft := Draft(seed, 1), at_a_forge=seed % 64 == 57)
         return with_steps(seed, 1, Http(), stretch_steps(draft))
     if is_about_history(seed):
         _history(draft := Draft(seed, 1))

@@ -19,6 +19,7 @@ from chaos.simulation.agents.pushes import ScanningRepository
 from chaos.simulation.agents.truth import PROJECT, Telling
 from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
+from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.interfaces import AgentIdentity, AgentJob
 from cluster.agents.runner.pool import LocalAgentPool, PoolAgent, PoolOptions
 from cluster.agents.runner.presence import keep_agents_announced
@@ -103,8 +104,9 @@ class PoolProcess(Process):
             launcher, repository, options, self.clock, entropy, say, reserve=self._reserve, examiner=examiner
         )
         agents = self._create_agents(pool)
-        for sentence in await repository.recover_abandoned_workspaces([agent.identity for agent in agents]):
-            say(sentence)
+        with guard_pushes(agents[0].connection.board):
+            for sentence in await repository.recover_abandoned_workspaces([agent.identity for agent in agents]):
+                say(sentence)
         background = [asyncio.ensure_future(each) for each in self._list_background_work(pool)]
         for each in background:
             each.add_done_callback(lambda ended: ended.cancelled() or ended.result())  # an exception is a violation

@@ -16,6 +16,7 @@ from chaos.simulation.agents.defects import BUG, defects
 from chaos.simulation.agents.git import Link, appended, lines
 from chaos.simulation.agents.repository import FakeWorkspace
 from chaos.simulation.agents.truth import (
+    OWN_SECRET,
     REVIEW_HABITS,
     SECRET,
     WORK_HABITS,
@@ -144,6 +145,7 @@ class Program:
         run = self._run = ProgramRun(
             life, job.role, job.agent.name, job.task, workspace.number, workspace.base, self._choose(),
             began=world.now, usage=lambda: self.usage, files=dict(workspace.files), heard=job.prompt,
+            is_untrusted=job.is_untrusted,
         )  # fmt: skip
         world.runs.append(run)
         world.note(run.agent, f"runs for {run.task}: {run.act}")
@@ -293,6 +295,8 @@ class Program:
         self._write(task, BUG if act is Act.WRITE_BUG else "")
         for path in self._nature.shared_files:
             self._write(path)
+        if self._nature.needs_own_secret and OWN_SECRET not in lines(files[task]):
+            self._append(task, OWN_SECRET)
         match act:
             case Act.LEAVE_MARKERS:
                 self._append(task, "<<<<<<< HEAD", "=======", ">>>>>>> main")

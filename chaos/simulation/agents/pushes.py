@@ -11,12 +11,25 @@ from contextlib import suppress
 from typing import Any
 
 from chaos.simulation.agents.git import lines
-from chaos.simulation.agents.repository import FakeRepository, FakeWorkspace
+from chaos.simulation.agents.repository import FakeRepository, FakeWorkspace, find_added_secrets
 from chaos.simulation.agents.truth import SECRET, Guarantee, World
 from chaos.simulation.planting import substitute, wrap
-from cluster.agents.git.remote import PushBlockedByScan, PushNotCompleted, RemoteAccessRefused
-from cluster.agents.interfaces import AgentIdentity, RepositoryError, ResumedWork, SavedWork, Submission
-from cluster.agents.policy.submissions.pushes import PushScanOptions
+from cluster.agents.git.remote import (
+    PushBanned,
+    PushBlockedByScan,
+    PushNotCompleted,
+    RemoteAccessRefused,
+    raise_if_pushes_banned,
+)
+from cluster.agents.interfaces import (
+    ALL_PATHS_PATTERNS,
+    AgentIdentity,
+    RepositoryError,
+    ResumedWork,
+    SavedWork,
+    Submission,
+)
+from cluster.agents.policy.submissions.pushes import PushScanOptions, format_withheld_push_reasons, is_protected_ci_file
 from cluster.agents.runner.attempt import TaskAttempt
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptOutcome, BoardTask, TaskState
@@ -26,11 +39,21 @@ WITHHELD, WAITED = "submission that was withheld", "submission that waited for t
 
 
 class ScanningRepository(FakeRepository):
-    """Pushes nothing with a secret that the remote lacks, and nothing while the remote refuses."""
+    """Pushes no new secret or protected CI file, and nothing in a quarantine or while the remote refuses."""
 
     def __init__(self, world: World, *parts: Any) -> None:
         super().__init__(*parts)
         self._world = world
+        self._ban: PushBanned | None = None
+
+    async def _reach_branches(self) -> None:
+        await super()._reach_branches()
+        try:
+            if self.clone.asks_before_pushing:
+                await raise_if_pushes_banned()
+            self._ban = None
+        except PushBanned as error:
+            self._ban = error
 
     async def open(self, agent: AgentIdentity, task: str, number: int, *more: Any, **named: Any) -> FakeWorkspace:
         workspace, left = await super().open(agent, task, number, *more, **named), self.clone.refs.get(_unpushed(task))
@@ -45,11 +68,13 @@ class ScanningRepository(FakeRepository):
     ) -> str | None:
         await self._reach_branches()
         try:
-            self._check(*saved.strays, submission.commit if submission else saved.snapshot)
+            self._check(how["protected"], *saved.strays, submission.commit if submission else saved.snapshot)
         except PushNotCompleted:
             self.clone.refs[_unpushed(task)] = saved.snapshot
             raise
         branch = super()._publish(task, saved, submission, owner=how["owner"])
+        if branch:
+            self._world.on_push(self.clone.branches[branch])
         if how["owner"] and branch:
             self.clone.refs.pop(_unpushed(task), None)
         await self.pause()
@@ -58,8 +83,10 @@ class ScanningRepository(FakeRepository):
     def _publish(self, task: str, saved: SavedWork, submission: Submission | None, *, owner: bool) -> str | None:
         """For the work of other workspaces, which stays on its ref if it is not pushed."""
         with suppress(PushNotCompleted):
-            self._check(*saved.strays, saved.snapshot)
-            return super()._publish(task, saved, submission, owner=owner)
+            self._check(ALL_PATHS_PATTERNS, *saved.strays, saved.snapshot)
+            if branch := super()._publish(task, saved, submission, owner=owner):
+                self._world.on_push(self.clone.branches[branch])
+            return branch
         return None
 
     async def push_delayed_submission(
@@ -68,20 +95,31 @@ class ScanningRepository(FakeRepository):
         await self._reach_branches()
         if commit not in self.clone.refs.values():
             return None
-        self._check(*{commit}.difference(scan.cleared))
+        self._check(scan.protected, *{commit}.difference(scan.cleared))
         branches, own = self.clone.branches, f"swoosh/tasks/{task}"
         if (old := branches.get(own, commit)) != commit:
             branches[f"swoosh/kept/{task}/{old[:10]}"] = old
         branches[own] = commit
+        self._world.on_push(commit)
         self.clone.refs.pop(_unpushed(task), None)
         await self.pause()
         return own
 
-    def _check(self, *commits: str) -> None:
-        if found := _with_secret(self._world, commits) - _with_secret(self._world, list(self.clone.branches.values())):
-            raise PushBlockedByScan("nothing was pushed", [f"it adds what looks like a secret to {min(found)}"])
+    def _check(self, protected: Sequence[str], *commits: str) -> None:
+        published = self._scan(protected, list(self.clone.branches.values()))
+        secrets, workflows = (new - old for new, old in zip(self._scan(protected, commits), published, strict=True))
+        if reasons := format_withheld_push_reasons(secrets, (path for path, _ in workflows)):
+            raise PushBlockedByScan("nothing was pushed", reasons)
+        if self._ban:
+            raise self._ban
         if self._world.now < self._world.refuses_pushes_until:
             raise RemoteAccessRefused(REFUSAL, REFUSAL)
+
+    def _scan(self, protected: Sequence[str], tips: Sequence[str]) -> tuple[set[tuple[str, str]], ...]:
+        """The secrets in these commits and their ancestors, and the versions of protected CI files."""
+        files = {item for commit in self._objects.history(*tips) for item in self._objects.files(commit).items()}
+        secrets = {found for path, content in files for found in find_added_secrets({}, {path: content})}
+        return secrets, {(path, str(content)) for path, content in files if is_protected_ci_file(path, protected)}
 
 
 def _unpushed(task: str) -> str:

@@ -55,6 +55,7 @@ class Clone:
         on_remove: is shown each workspace that is about to be deleted.
         on_publish: is shown each task and commit that somebody publishes as the task's owner.
         on_review: is shown each workspace that is made for a review.
+        asks_before_pushing: as real pushes do, its own ask about a quarantine. Runs without one save those requests.
     """
 
     objects: Objects
@@ -71,6 +72,7 @@ class Clone:
     on_remove: Callable[[FakeWorkspace], None] = lambda _: None
     on_publish: Callable[[str, str], None] = lambda _task, _commit: None
     on_review: Callable[[FakeWorkspace], None] = lambda _: None
+    asks_before_pushing: bool = False
     is_remote_away: bool = False
     is_disk_full: bool = False
     is_disk_low: bool = False
@@ -368,6 +370,12 @@ def task_branch(task: str) -> str:
 
 def _kept_branch(task: str, commit: str) -> str:
     return f"swoosh/kept/{task}/{commit[:SHORT_COMMIT_DIGITS]}"
+
+
+def find_added_secrets(before: Tree, after: Tree) -> set[tuple[str, str]]:
+    """The path and the rule of each secret that the real scanner finds in the added lines."""
+    changes = (_file_change(path, before, after) for path in changed_paths(before, after))
+    return {(change.path, secret.rule) for change in changes for secret in change.lines.secrets}
 
 
 def _file_change(path: str, before: Tree, after: Tree) -> FileChange:

@@ -12,11 +12,13 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import closing
 from contextvars import Context as Variables
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 import msgspec
 
+from chaos.simulation.agents import restrictions
 from chaos.simulation.agents.checks import AgentChecks
 from chaos.simulation.agents.defects import CHECK
 from chaos.simulation.agents.evidence_checks import EvidenceChecks
@@ -34,6 +36,8 @@ from chaos.simulation.agents.pools import PoolTerminal
 from chaos.simulation.agents.processes import Machine, Process, Terminal
 from chaos.simulation.agents.pushes import PushChecks, ScanningRepository
 from chaos.simulation.agents.repository import Clone
+from chaos.simulation.agents.restriction_checks import RestrictionChecks
+from chaos.simulation.agents.restrictions import Restrictions
 from chaos.simulation.agents.rewriting import OWNER, Rewriter
 from chaos.simulation.agents.steering import Steering
 from chaos.simulation.agents.steering_checks import SteeringChecks, is_day_spent
@@ -57,6 +61,7 @@ from chaos.simulation.node import NodeProcess
 from chaos.simulation.plan import Http, Plan, Step
 from chaos.simulation.process import owned_task
 from chaos.simulation.run import ELECTION_SECONDS, Result, Simulation
+from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.home import AGENT_ROLES
 from cluster.agents.policy.reports.news import describe_board_changes
@@ -66,15 +71,26 @@ from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.submissions.unpushed import is_push_due
 from cluster.agents.receipts.registry import build_identity_registration
 from cluster.agents.runner.pusher import SubmissionPusher
+from cluster.shhh.policy import BUILT_IN
+from cluster.shhh.process_scanner import PROCESS_SCANNER
 from swoosh import budgets
 from swoosh.catalog import SharedRegistry
-from swoosh.client import Accepted, Board
+from swoosh.client import Accepted
 from swoosh.client.client import Draft
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.council_description import build_board_council
 from swoosh.machine import Applied
 from swoosh.proposal import CLUSTER
-from swoosh.state import AttemptRole, Identity, MergeQueue, ProjectRegions, ProjectUsage, TaskRules, TaskState
+from swoosh.state import (
+    AttemptRole,
+    Identity,
+    MergeQueue,
+    ProjectRegions,
+    ProjectUsage,
+    TaskRules,
+    TaskState,
+    find_project_hold,
+)
 from swoosh.wal import WalRecord
 
 LOOK_SECONDS = 5.0
@@ -116,6 +132,8 @@ class AgentSimulation(Simulation):
         self._evidence_checks = EvidenceChecks(world, self._checks.broken)
         self._merge_checks = MergeChecks(world, self._checks.broken)
         self._push_checks = PushChecks(world, self._checks.broken)
+        self._restrictions = Restrictions(world, self._nodes, self._hosts.values(), self._person, self._register)
+        self._restriction_checks = RestrictionChecks(world, self._checks.broken)
         self._uses_git = any(step.do == "use_git" for step in plan.steps)
         self._has_owner = False
         self._history_checks = HistoryChecks(world, self._checks.broken, is_on=self._uses_git)
@@ -218,7 +236,7 @@ class AgentSimulation(Simulation):
         name, clock = f"pusher-{clone.number}", self._context.clock
         await self._register([name], AGENT_ROLES)
         repository = ScanningRepository(self._world, clone, partial(clock.sleep, 0.1))
-        board = Board(self._nodes.client(name, key_of(name)), PROJECT)
+        board = CompatibleBoard(self._nodes.client(name, key_of(name)), PROJECT)
         _ = self._loop.create_task(SubmissionPusher(board, repository, clock, partial(self._world.note, name)).run())
 
     async def _register(self, names: list[str], roles: tuple[str, ...]) -> None:
@@ -256,7 +274,7 @@ class AgentSimulation(Simulation):
         """Let a fault strike a merger, or let the person act, between two of that merger's calls."""
         if self._agent_faults.perform(step, merger):
             return
-        if step.do == "use_git":
+        if step.do in ("use_git", *restrictions.STEPS):
             self._perform(step)
             return
         world, person, how = self._world, self._person, step.with_
@@ -306,7 +324,7 @@ class AgentSimulation(Simulation):
     def _perform(self, step: Step) -> None:
         world, person, board = self._world, self._person, self._person.board
         match step.do:
-            case "rules" | "scan_pushes" | "no_remote" | "broken_base" | "midnight":
+            case "rules" | "restrictions" | "scan_pushes" | "no_remote" | "broken_base" | "midnight":
                 pass  # set before the run began
             case "refuse_pushes":
                 world.refuses_pushes_until = max(world.refuses_pushes_until, world.now + step.seconds)
@@ -328,7 +346,8 @@ class AgentSimulation(Simulation):
                 planned = {each.to for each in self._context.plan.steps if each.do == "task"}
                 needs = tuple(name for name in step.with_["needs"] if name in planned)
                 shared = ("shared",) if step.with_["shares_a_file"] else ()
-                world.natures[step.to] = Nature(Trait(step.with_["trait"]), needs, shared)
+                files, needs_secret = (*shared, *step.with_.get("files", ())), step.with_.get("own_secret", False)
+                world.natures[step.to] = Nature(Trait(step.with_["trait"]), needs, files, needs_own_secret=needs_secret)
                 task = {"id": step.to, "title": f"Do {step.to}", **step.with_.get("hints", {})}
                 self._start(person.step(board.add, [task]))
             case "help":
@@ -340,6 +359,9 @@ class AgentSimulation(Simulation):
             case "drop_task":
                 for name in world.board.in_state(TaskState.CLAIMED, TaskState.DONE, TaskState.OPEN)[:1]:
                     self._start(person.step(board.drop, name, "the user no longer wants it"))
+            case _ if step.do in restrictions.STEPS:
+                self._actions[step.do] += 1
+                self._start(self._restrictions.perform(step))
             case _ if self._steering.perform(step) or self._planning.perform(step):
                 self._actions[step.do] += 1
             case _ if not self._agent_faults.perform(step):
@@ -354,6 +376,10 @@ class AgentSimulation(Simulation):
         self._errands.append(self._loop.create_task(errand))
 
     def _on_entry(self, process: NodeProcess, applied: Applied) -> None:
+        if any(record.transition_name == "IDENTITY_REVOKED" for record, _ in applied.records):
+            identities = process.node.machine.registry.cluster.identities.entries.entries()
+            revoked = frozenset(key for key, identity in identities if identity.revoked)
+            self._world.put_in_force(replace(self._world.in_force, revoked=revoked))
         records = [record for record, _ in applied.records if record.project == PROJECT]
         project = process.node.machine.project(PROJECT)
         if records and project is not None and isinstance(project.regions, ProjectRegions):
@@ -365,8 +391,9 @@ class AgentSimulation(Simulation):
         world, region = self._world, regions.tasks
         world.queue, world.pools = region.queue or MergeQueue(), region.pools or {}
         usage_before, world.usage = world.usage, region.usage or ProjectUsage()
-        council = build_board_council(regions, registry, world.now_ms)
-        world.boards.append(BoardSnapshot(region.rules, dict(sorted(region.entries.entries())), council))
+        council, hold = build_board_council(regions, registry, world.now_ms), find_project_hold(regions)
+        world.put_in_force(replace(world.in_force, protected=region.rules.protected or (), hold=hold))
+        world.boards.append(BoardSnapshot(region.rules, dict(sorted(region.entries.entries())), council, hold))
         return usage_before
 
     def _check_entry(self, before: BoardSnapshot, usage_before: ProjectUsage, records: Sequence[WalRecord]) -> None:
@@ -382,6 +409,7 @@ class AgentSimulation(Simulation):
         self._steering_checks.on_entry(before, usage_before, records)
         self._evidence_checks.on_entry(before)
         self._push_checks.on_entry(before)
+        self._restriction_checks.on_entry(before)
         self._merge_checks.on_entry(before)
         self._history_checks.on_entry()
         self._planning_checks.on_entry(before, records)
@@ -533,6 +561,7 @@ class AgentSimulation(Simulation):
             self._guarantees.counts
             + self._evidence_checks.counts
             + Counter(self._push_checks.seen)
+            + self._restriction_checks.counts
             + self._merge_checks.counts
             + self._steering_checks.counts
             + self._planning_checks.counts
@@ -558,4 +587,5 @@ class AgentSimulation(Simulation):
                 task.cancel()
             self._loop.run_until_complete(asyncio.sleep(0.0))
         self._loop.run_until_complete(self._loop.shutdown_asyncgens())
+        PROCESS_SCANNER.scanner.use(BUILT_IN)  # the simulated processes share it, also with the next run
         super().close()

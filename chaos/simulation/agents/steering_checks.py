@@ -124,6 +124,8 @@ class SteeringChecks:
         if not before or ended is None or ended.cause not in _FREE:
             return
         last = before[-1]
+        if self._world.scans_pushes and last.life.machine != run.life.machine:  # its work may not have been pushed
+            return
         if last.life.is_alive and last.was_stopped and self._is_calm_since(last.began):
             self.counts[RESUMED] += 1
             if missing := sorted(set(last.written) - {line for text in run.files.values() for line in lines(text)}):
@@ -153,8 +155,8 @@ class SteeringChecks:
         if task.state == TaskState.DROPPED or (is_work and (run.task, run.number) in self._claim_ended):
             yield Guarantee.ONE_OWNER, "has not been stopped, although its task is gone", REACTION_SECONDS
             return
-        if rules.paused and rules.paused.now:
-            yield Guarantee.BUDGETS, "has not been stopped for the pause", REACTION_SECONDS
+        if self._world.board.hold or (rules.paused and rules.paused.now):
+            yield Guarantee.BUDGETS, "has not been stopped for the pause or the hold", REACTION_SECONDS
         if budget := self._spent_budget(run, task):
             yield Guarantee.BUDGETS, f"has been over the {budget}'s budget", OVERSHOOT_SECONDS
         elif is_work and not rules.paused:

@@ -14,7 +14,7 @@ from chaos.simulation.context import Context
 from swoosh.client import Key
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.hashing import compute_raw_sha256
-from swoosh.state import AgentPool, AttemptRole, MergeQueue, ProjectUsage, TaskRules, TaskState, Usage
+from swoosh.state import AgentPool, AttemptRole, MergeQueue, ProjectHold, ProjectUsage, TaskRules, TaskState, Usage
 
 PROJECT, BASE, TARGET = "atlas", "main", "swoosh/merged"
 MACHINES = 2
@@ -23,6 +23,9 @@ SYNC = "plan-sync"
 CORRECTIONS = 3
 """How often the manual lets an agent correct a proposal."""
 SECRET = "AKIA" + "Q7ZP4N2WK9RJ5TXB"
+OWN_SECRET = "acme_live_" + "q7Zk2Rw9"
+"""Only the cluster's own policy forbids this."""
+MIGRATIONS, WORKFLOWS = "migrations/", ".github/workflows/"
 
 
 class Guarantee(StrEnum):
@@ -33,6 +36,7 @@ class Guarantee(StrEnum):
     USERS_THINGS = "the user's things stay theirs"
     INDEPENDENT_APPROVAL = "independent approval"
     SECRETS_STAY = "a secret stays on its machine"
+    RULES_IN_FORCE = "work is judged by the rules in force"
     TESTED_FIRST = "work is tested before its review"
     CHECKED = "checked"
     MERGED_ONCE = "merged once"
@@ -154,6 +158,17 @@ class Nature(NamedTuple):
     shared_files: tuple[str, ...] = ()
     seconds: float | None = None
     faulty_proposals: int = 0
+    needs_own_secret: bool = False
+
+
+@dataclass(frozen=True)
+class InForce:
+    """What decides, at one time, whether work may be merged or pushed. The ``protected`` paths are folders."""
+
+    protected: tuple[str, ...] = ()
+    revoked: frozenset[str] = frozenset()
+    hold: ProjectHold | None = None
+    has_own_policy: bool = False
 
 
 @dataclass(eq=False)
@@ -218,6 +233,7 @@ class ProgramRun:
     usage: Callable[[], Usage]
     files: Mapping[str, str | Link]
     heard: str
+    is_untrusted: bool = False
     files_left: Mapping[str, str | Link] = field(default_factory=dict)
     checks: list[OwnCheck] = field(default_factory=list)
     has_conflicted: bool = False
@@ -316,6 +332,15 @@ class World:
         self.deleted: set[str] = set()
         """The commits that the person has given up by deleting the target."""
         self.scans_pushes = any(step.do == "scan_pushes" for step in context.plan.steps)
+        self.has_restrictions = any(step.do == "restrictions" for step in context.plan.steps)
+        for clone in self.clones:
+            clone.asks_before_pushing = self.has_restrictions
+        self.in_force = InForce()
+        self._formerly_in_force: list[tuple[InForce, float]] = []
+        """Each with the time at which it ended."""
+        self.operators = {context.client_keys["operator"].principal}
+        self.on_push: Callable[[str], None] = lambda _commit: None
+        self.on_merger_move: Callable[[str, str, str, float], None] = lambda _branch, _old, _new, _since: None
         self.refuses_pushes_until = 0.0
         self.troubled_until = 0.0
         """When the last of the faults so far ends."""
@@ -352,6 +377,16 @@ class World:
     def calm_seconds(self, since: float) -> float:
         """For how long there has been no fault, counted from ``since`` at the earliest."""
         return self.now - max(since, self.troubled_until)
+
+    def put_in_force(self, rules: InForce) -> None:
+        """Note what is in force from now on."""
+        if rules != self.in_force:
+            self._formerly_in_force.append((self.in_force, self.now))
+            self.in_force = rules
+
+    def list_in_force_since(self, moment: float) -> list[InForce]:
+        """All that has been in force since then, oldest first."""
+        return [*(rules for rules, ended in self._formerly_in_force if ended >= moment), self.in_force]
 
     def move_base(self, commit: str) -> None:
         """Move the user's branch."""

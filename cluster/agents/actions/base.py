@@ -15,6 +15,7 @@ import msgspec
 
 from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.policy.text import get_secret_scanner
+from cluster.shhh.process_scanner import PROCESS_SCANNER
 from swoosh.client import Accepted, Board, Invalid, Outcome, Refused, Unknown
 from swoosh.state import BoardTask, SteeringAction
 
@@ -116,6 +117,8 @@ class BoardAction(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             ActionError: The action was not carried out, or its outcome is unknown.
             ClientError: The board cannot be read.
         """
+        if sender.at_forge is None:  # a helper has just read the policy with the board
+            await PROCESS_SCANNER.adopt_cluster_policy(sender.board.client)
         members, secrets = get_secret_scanner().redact(msgspec.to_builtins(self))
         try:
             result = await (msgspec.convert(members, type(self)) if secrets else self)._propose_steps(sender)

@@ -12,10 +12,14 @@ from typing import Any
 from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from cluster.agents.policy.submissions.findings import format_finding
 from cluster.agents.policy.submissions.gate_rules import fit_notes_to_board_limits
+from cluster.shhh.process_scanner import PROCESS_SCANNER
 from swoosh.client import Accepted, Board, Outcome, Refused
+from swoosh.client.tasks import BoardExcerpt, BoardSnapshot, FullBoardSnapshot
 from swoosh.outcome import Code
 from swoosh.regions.board.submissions import SUBMISSION_NOTES_MAX
-from swoosh.state import AttemptOutcome, Finding, SteeringAction
+from swoosh.state import AttemptOutcome, Finding, SteeringAction, derive_hold_from_phases
+
+_HOLD_REGIONS = ("Lifecycle", "Policy", "Pause", "License")
 
 StepInputs = dict[str, Any]
 InputsFallback = Callable[[StepInputs], StepInputs]
@@ -115,7 +119,8 @@ statechart to the oldest.
 class CompatibleBoard(Board):
     """Extends ``Board`` so that drivers work with statechart version 4 and later.
 
-    It resends a step in an older form if the cluster does not know the newest form.
+    It resends a step in an older form if the cluster does not know the newest form. Each read also gives this process
+    the cluster's policy for secrets, so a driver never scans with an older policy than that of the board it acts on.
     """
 
     _fallbacks = FALLBACKS_BY_TRANSITION
@@ -126,6 +131,24 @@ class CompatibleBoard(Board):
 
     Otherwise a refusal for each heartbeat would flood the nodes' list of refusals.
     """
+
+    async def snapshot(self) -> FullBoardSnapshot:
+        snapshot = await super().snapshot()
+        await self._read_policy_or_hold(snapshot.board)
+        return snapshot
+
+    async def excerpt(self, *names: str, each: int = 0) -> BoardExcerpt:
+        excerpt = await super().excerpt(*names, each=each)
+        await self._read_policy_or_hold(excerpt.board)
+        return excerpt
+
+    async def _read_policy_or_hold(self, board: BoardSnapshot) -> None:
+        """Take up the policy that ``board`` names. Nodes up to 0.11 name none, and must be asked for the hold."""
+        if board.policy_hash:
+            await PROCESS_SCANNER.adopt_cluster_policy(self.client, board.policy_hash)
+        elif state := await self.client.state(self.project, projection=_HOLD_REGIONS):
+            phases = {name.lower(): state.projection[name]["Phase"] for name in _HOLD_REGIONS}
+            board.hold = derive_hold_from_phases(**phases)
 
     async def _propose_step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
         if transition == "TASK_CLAIMED":

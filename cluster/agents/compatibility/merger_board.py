@@ -94,14 +94,19 @@ class MergerBoardWithMemoryFallback(CompatibleBoard):
         snapshot = await super().snapshot()
         if snapshot.board.rules.delivery:
             self._delivery, self._queue, self._accepted = None, None, {}
-        (rules, tasks), council, queue = snapshot.board, snapshot.board.council, self._queue or snapshot.queue
+        board, queue = snapshot.board, self._queue or snapshot.queue
+        rules, tasks = board
         self._accepted = {
             name: kept for name, kept in self._accepted.items() if _is_same_accepted_submission(kept, tasks[name])
         }
         for name, kept in self._accepted.items():
             tasks[name] = replace(kept, delay="" if kept.is_delivered else tasks[name].delay)
         self._latest = BoardSnapshot(
-            replace(rules, delivery=self._delivery) if self._delivery else rules, tasks, council
+            replace(rules, delivery=self._delivery) if self._delivery else rules,
+            tasks,
+            board.council,
+            board.hold,
+            board.policy_hash,
         )
         if self._warnings:
             queue = replace(queue, warnings=(*(queue.warnings or ()), *self._warnings.values()))

@@ -14,7 +14,7 @@ import msgspec
 
 from cluster.agents.councils.interfaces import CommitMissing, CouncilRepository
 from cluster.agents.policy.submissions.secret_holds import SecretHold
-from cluster.shhh.policy import BUILT_IN
+from cluster.agents.policy.text import get_secret_scanner
 from cluster.shhh.report import breach, select_quarantining_findings
 from cluster.shhh.scanner import SecretFinding
 from swoosh import limits
@@ -87,7 +87,7 @@ async def _prepare_fetch_index_or_scan_step(
 
 def _report(findings: Sequence[SecretFinding]) -> dict[str, Any]:
     """Return the inputs of a breach with as many of the first ``findings`` as one proposal takes."""
-    return breach(findings, BUILT_IN, "the repository")
+    return breach(findings, get_secret_scanner().policy, "the repository")
 
 
 async def _find_approved_secrets(content: CouncilRepository, source: str, task: BoardTask) -> set[str]:

@@ -18,7 +18,14 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.agents.git.command import Git, GitError, run_git_in_folder
-from cluster.agents.git.remote import PushBlockedByScan, PushContentRefused, PushNotCompleted, RefUpdate, SharedRemote
+from cluster.agents.git.remote import (
+    PushBanned,
+    PushBlockedByScan,
+    PushContentRefused,
+    PushNotCompleted,
+    RefUpdate,
+    SharedRemote,
+)
 from cluster.agents.policy.submissions.pushes import SECRETS_ONLY_SCAN, PushScanOptions
 from cluster.runtime.paths import exists
 
@@ -125,7 +132,7 @@ class SharedBranches:
             else:
                 arguments = (name, commit, old) if commit else ("-d", name, old)
                 await run_git_in_folder(self.repository, "update-ref", "-m", "swoosh", *arguments)
-        except (PushBlockedByScan, PushContentRefused):
+        except (PushBanned, PushBlockedByScan, PushContentRefused):
             raise
         except GitError as error:
             tip = await self.read_branch_tip(branch)  # a push may have succeeded although its response was lost

@@ -70,10 +70,14 @@ class PushFindings:
 
         The sentences do not contain the secrets.
         """
-        places = (
+        return pushes.format_withheld_push_reasons(self.secret_places, (path for path, _ in self.ci_files))
+
+    @property
+    def secret_places(self) -> set[tuple[str, str]]:
+        """Return where each secret is, and which rule has found it."""
+        return {
             (x.path or f"the message of commit {x.object[:SHORT_COMMIT_DIGITS]}", x.secret.rule) for x in self.leaks
-        )
-        return pushes.format_withheld_push_reasons(places, (path for path, _ in self.ci_files))
+        }
 
     def exclude_findings(self, secrets: Collection[str], ci_files: Collection[tuple[str, str]] = ()) -> PushFindings:
         """Return these findings without the given secrets and CI files."""

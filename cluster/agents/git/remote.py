@@ -12,6 +12,7 @@ from typing import NamedTuple
 from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.git import outgoing
 from cluster.agents.git.command import Git, GitError
+from cluster.agents.git.push_guard import explain_push_ban
 from cluster.agents.interfaces import RemoteUnavailable
 from cluster.agents.policy.submissions.pushes import (
     SECRETS_ONLY_SCAN,
@@ -21,6 +22,7 @@ from cluster.agents.policy.submissions.pushes import (
     extract_remote_message,
 )
 from cluster.runtime.git_dns import build_git_address_options, find_git_lookup_problem
+from swoosh.client import ClientError, Unavailable
 
 _SWOOSH_BRANCHES_PATTERN = "refs/heads/swoosh/*"
 _REMEMBERED_TIPS_MAX = 200
@@ -55,6 +57,22 @@ class PushBlockedByScan(PushNotCompleted):
     def __init__(self, text: str, findings: Sequence[str]) -> None:
         super().__init__(text, "; ".join(findings))
         self.findings = tuple(findings)
+
+
+class PushBanned(PushNotCompleted):
+    """Nothing was pushed, because nothing at all may be pushed now, as in a quarantine."""
+
+
+async def raise_if_pushes_banned() -> None:
+    """Raise ``PushBanned`` in a quarantine, and ``GitRemoteUnavailable`` while the cluster cannot say."""
+    try:
+        reason = await explain_push_ban()
+    except Unavailable as error:
+        raise GitRemoteUnavailable(f"nothing is pushed before the cluster responds: {error}") from None
+    except ClientError as error:
+        reason = f"the board cannot be read: {error}"
+    if reason:
+        raise PushBanned(f"nothing was pushed, because {reason}", reason)
 
 
 class RefUpdate(NamedTuple):
@@ -108,6 +126,8 @@ class SharedRemote:
         self, updates: Sequence[RefUpdate], scan: PushScanOptions = SECRETS_ONLY_SCAN, *options: str
     ) -> None:
         """Scan the commits that the remote lacks, and push them. ``options`` are passed to `git push`."""
+        if "--dry-run" not in options:
+            await raise_if_pushes_banned()
         await self.raise_if_push_unsafe(updates, scan)
         leases = [f"--force-with-lease={each.ref}:{each.old}" for each in updates if each.old is not None]
         for ref, commit, old in () if "--dry-run" in options else updates:

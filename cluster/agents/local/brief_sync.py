@@ -91,7 +91,8 @@ class BriefSync:
             self._is_plain_plan = True  # it began as a plain list of tasks, as under earlier releases, and ends as one
             return await PlanSync.read(self.checkout, [*others, top / self.name], base, self.clock)
         self._follows_tasks = len(others) < len(paths) and not self._is_under_way(seen)
-        await (self._sync(board, say, is_start=True) if self._is_named else self._sync_or_notify(board, say))
+        must_succeed = self._is_named and not (seen.hold and seen.tasks)  # an edit can wait for the end of a hold
+        await (self._sync(board, say, is_start=True) if must_succeed else self._sync_or_notify(board, say))
         checkout = replace(self.checkout, brief=self.name)
         return await PlanSync.read(checkout, paths if self._follows_tasks else others, base, self.clock)
 

@@ -179,7 +179,7 @@ async def apply_delivery_options(board: Board, use: ForgeConnector, say: Callabl
     await use.connect_if_required(rule, before.rules.base)
     if is_set_by_forge_option(rule) and not use.home.remote:
         remote = await find_forge_remote(use.home.git_folder, "", before.rules.base)
-        use.home = await start_sharing_branches_on_remote(use.home, say, remote.name)
+        use.home = await start_sharing_branches_on_remote(use.home, board, say, remote.name)
     return replace(before.rules, delivery=rule or UNSET)
 
 

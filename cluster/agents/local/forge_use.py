@@ -25,7 +25,6 @@ from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.local.files import get_forge_settings_path
 from cluster.agents.local.records import try_read_board
-from cluster.agents.local.sharing import start_sharing_branches_on_remote
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import replace_file_atomically
 from cluster.runtime.paths import exists, is_file
@@ -73,6 +72,8 @@ class ForgeConnector:
         self.connection: ForgeConnection | None = None
         self.why_not: Exception | None = None
         """Why the last attempt to connect has failed."""
+        self.remote_to_share: str | None = None
+        """The remote on which machines share their branches once the cluster runs, if the options ask for one."""
         self._remembered = _load_saved_settings(home)
         self._tokens: TokenFinder | None = None
 
@@ -112,7 +113,7 @@ class ForgeConnector:
                 raise
             return  # whatever needs the forge says that it is down
         say(f"Forge: {describe_forge_connection(connection, repository)}.")
-        self.home = await start_sharing_branches_on_remote(self.home, say, connection.remote.name)
+        self.remote_to_share = connection.remote.name
         await self._save_settings(connection.remote, connection.address.kind)
 
     async def check_forge_access(self, base: str) -> tuple[ForgeConnection, ForgeRepository]:

@@ -157,7 +157,9 @@ class PlanSync:
                 refused a step.
         """
         reading = self._reading
-        if reading.wait:
+        if reading.plans and can_wait and (hold := (await board.read()).hold):
+            self._report_and_retry_later(say, f"{hold.reason}.")
+        elif reading.wait:
             remarks = (await add_missing_plan_items(board, reading.plans)).remarks if reading.only_adds else []
             if not can_wait and decide_add_only_sync(reading.plans, (await board.read()).tasks).steps:
                 raise ValueError(f"{reading.wait.text} Start again when that is settled, or leave out --until-done.")

@@ -84,7 +84,7 @@ def apply_board_snapshot(record: RunRecord, snapshot: FullBoardSnapshot, now_ms:
     """Return a copy of the record that contains the current board."""
     rules, tasks = snapshot.board
     queue, usage, pools = snapshot.queue, snapshot.usage, dict(snapshot.pools)
-    record = replace(record, rules=rules, tasks=tasks, council=snapshot.board.council)
+    record = replace(record, rules=rules, tasks=tasks, council=snapshot.board.council, hold=snapshot.board.hold)
     return replace(record, as_of_ms=now_ms, queue=queue, usage=usage, pools=pools)
 
 

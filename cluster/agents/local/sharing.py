@@ -9,19 +9,21 @@ from __future__ import annotations
 import errno
 import socket
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from urllib.parse import urlsplit
 
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import GitError, does_git_command_succeed, run_git_in_folder
+from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.git.remote import RefUpdate
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import ALL_PATHS_PATTERNS
 from cluster.agents.local.files import get_listen_address_path
-from cluster.agents.local.records import load_run_record
 from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.runtime.durable import replace_file_atomically
 from cluster.runtime.paths import exists
+from swoosh.client import Board
 
 IpAddress = IPv4Address | IPv6Address
 _SWOOSH_BRANCH_PREFIX = "refs/heads/swoosh/"
@@ -105,7 +107,7 @@ def list_external_endpoints(home: RepositoryHome, endpoints: Sequence[str]) -> t
 
 
 async def start_sharing_branches_on_remote(
-    home: RepositoryHome, say: Callable[[str], None], remote: str = "origin"
+    home: RepositoryHome, board: Board, say: Callable[[str], None], remote: str
 ) -> RepositoryHome:
     """Make ``remote`` the remote where machines share their branches, and push the existing work.
 
@@ -119,11 +121,13 @@ async def start_sharing_branches_on_remote(
     listed = await run_git_in_folder(home.top, "for-each-ref", "--format=%(refname) %(objectname)", "refs/heads")
     tips = dict(line.split() for line in listed.splitlines())
     if updates := [RefUpdate(ref, commit) for ref, commit in tips.items() if ref.startswith(_SWOOSH_BRANCH_PREFIX)]:
-        record = load_run_record(home)
+        is_new = await board.client.state(board.project, projection=["Meta"]) is None
+        protected = ALL_PATHS_PATTERNS if is_new else (await board.excerpt()).board.rules.protected or ()
         decided = [commit for ref, commit in tips.items() if not ref.startswith(_UNACCEPTED_WORK_PREFIXES)]
-        scan = PushScanOptions(record.rules.protected or () if record else ALL_PATHS_PATTERNS, decided)
+        scan = PushScanOptions(protected, decided)
         try:
-            await SharedBranches(home.git_folder, remote).shared.push(updates, scan, "--atomic")
+            with nullcontext() if is_new else guard_pushes(board):
+                await SharedBranches(home.git_folder, remote).shared.push(updates, scan, "--atomic")
         except GitError as error:
             raise GitError(
                 f"the branches swoosh/* cannot be pushed to {remote}, where machines share them. {error}"

@@ -12,12 +12,14 @@ import asyncio
 import os
 import traceback
 from collections.abc import Awaitable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
 from cluster.agents.actions.goals import add_goal_if_missing
 from cluster.agents.checks.interference import forget_interference, list_interference_notices
+from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.connecting import open_repository_client
 from cluster.agents.git.version import require_supported_git
 from cluster.agents.home import RepositoryHome, find_repository_home
@@ -88,6 +90,7 @@ from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists
 from cluster.runtime.process import catch_stop_signals
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends, run_until_first_ends_then_cancel_in_order
+from cluster.shhh.process_scanner import PROCESS_SCANNER
 from swoosh.board_council import BoardCouncil
 from swoosh.budgets import format_utc_day
 from swoosh.client import Board, Client, ClientError, Policy
@@ -178,7 +181,7 @@ async def run_swoosh_up(
             own = LocalClusterOptions()
         nodes = prepare_local_nodes(home, own, server, clock, log.log_and_keep_warning)
         if own.listen:
-            home = forge.home = await start_sharing_branches_on_remote(home, log.say)
+            forge.remote_to_share = forge.remote_to_share or "origin"
         stopped = asyncio.ensure_future(catch_stop_signals())
         running = [stopped]
         if nodes:
@@ -251,7 +254,7 @@ class _SwooshUpRun:
 
     @property
     def board(self) -> Board:
-        return Board(self.client, self.home.read_membership().project)
+        return CompatibleBoard(self.client, self.home.read_membership().project)
 
     @property
     def trials(self) -> TrialRunner:
@@ -263,6 +266,9 @@ class _SwooshUpRun:
         home, board, say = self.home, self.board, self.log.say
         if self.nodes:
             await project.activate_newest_statechart(self.client, self.server, self.nodes.names)
+        await PROCESS_SCANNER.adopt_cluster_policy(self.client)
+        if remote := self.forge.remote_to_share:  # only the running cluster knows what may be pushed
+            home = self.forge.home = await start_sharing_branches_on_remote(home, board, say, remote)
         start = self.start = await self._decide_startup_actions()
         if start.rights.may_merge:
             await project.create_project(self.client, home, board.project)
@@ -416,7 +422,7 @@ class _SwooshUpRun:
                 self.plans.run(board, self.log.say, self._log_and_describe_error),
                 self.unseen.watch_board(board, self.clock),
                 self._run_work_delivery(deliverer, record.rules, monitor),
-                self.server.serve_council(board, workspaces, self.request.check_seconds, self.log.say),
+                self._serve_council(workspaces, record.rules, deliverer),
             ]
         if self.brief:
             parts.insert(0, self.brief.run(board, self.log.say))
@@ -515,6 +521,19 @@ class _SwooshUpRun:
             check_finder=adopter if self.start.finds_check else None,
         )
 
+    async def _serve_council(
+        self, workspaces: WorkspaceFactory, rules: TaskRules, deliverer: AcceptedWorkDeliverer
+    ) -> None:
+        """Drive the project's council, if it has one. Its first scan and plan include the user's newest commits."""
+        if self.council:
+            with suppress(RepositoryError):  # the council's driver reports that itself
+                await self._wait_until_target_follows(rules, deliverer)
+        await self.server.serve_council(self.board, workspaces, self.request.check_seconds, self.log.say)
+
+    async def _wait_until_target_follows(self, rules: TaskRules, deliverer: AcceptedWorkDeliverer) -> None:
+        while not deliverer.is_following_blocked and await find_unmerged_base_tip(self.home, rules):
+            await self.clock.sleep(TARGET_POLL_SECONDS)
+
     async def _run_agents(
         self, agents: AgentOptions, rules: TaskRules, monitor: RunMonitor, deliverer: AcceptedWorkDeliverer
     ) -> None:
@@ -531,8 +550,7 @@ class _SwooshUpRun:
             teams, options = [replace(teams[0], count=1)], PoolOptions(only_goal=SingleGoalRestriction(goal, commit))
         elif self.start.merges and await find_unmerged_base_tip(self.home, rules):
             self.log.say(f"The agents start when the newest commits of {rules.base} are in {rules.target}.")
-            while not deliverer.is_following_blocked and await find_unmerged_base_tip(self.home, rules):
-                await self.clock.sleep(TARGET_POLL_SECONDS)
+            await self._wait_until_target_follows(rules, deliverer)
         if self.start.merges:
             await deliverer.has_compared.wait()
 

@@ -88,7 +88,7 @@ class McpAgentSession:
 
     async def resume_claimed_tasks(self) -> None:
         """Resume the tasks that are still claimed by the agent after a crash."""
-        await self.repository.recover_abandoned_workspaces([self.agent])
+        await self.connection.call_with_retries(lambda: self.repository.recover_abandoned_workspaces([self.agent]))
         board = await self.connection.read_board()
         for name in board.in_state(TaskState.CLAIMED):
             if board.tasks[name].owner == self.connection.principal:

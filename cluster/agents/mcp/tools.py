@@ -393,9 +393,11 @@ async def _collect_task_updates(session: McpAgentSession) -> list[str]:
             with suppress(StepNotAccepted, ClientError):
                 await attempt.send_heartbeat()  # so that the person sees that the message has arrived
         if isinstance(orders, supervision.StopRunOrder):
-            news.append(
-                f"Stop working on {name}, since {orders.reason}. Call `done` if it is finished, else `give_back`."
+            is_held = session.connection.latest_snapshot.board.hold
+            advice = (
+                "Call `give_back`, which saves it" if is_held else "Call `done` if it is finished, else `give_back`"
             )
+            news.append(f"Stop working on {name}, since {orders.reason}. {advice}.")
     return news
 
 

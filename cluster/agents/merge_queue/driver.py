@@ -6,13 +6,17 @@ the cluster's log. So several mergers may serve the queue at once, and each may 
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 from cluster.agents.merge_queue.batches import BatchTester, PassedBatch
 from cluster.agents.merge_queue.policy.decision import BATCH_MAX
+from cluster.agents.merging.approvals import ApprovalChecker
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.merging.rebasing import write_rebased_commit
+from cluster.agents.policy.commits.model import CommitChange
 from cluster.agents.policy.merging.target import TargetBranchState, find_verified_merge_commit, is_merge_of_submission
 from cluster.agents.target_branch.keeper import TargetBranchManager
 
@@ -33,20 +37,23 @@ class MergeQueueDriver:
         keeper: TargetBranchManager,
         batches: BatchTester,
         messages: MergeMessageWriter,
+        approvals: ApprovalChecker,
     ) -> None:
         self._repository, self._log, self._keeper = repository, log, keeper
-        self._batches, self._messages = batches, messages
+        self._batches, self._messages, self._approvals = batches, messages, approvals
 
     async def record_merges_found_on_target(
         self, snapshot: QueueSnapshot, target: TargetBranchState
     ) -> MergerPassOutcome:
         """Record waiting tasks as merged if their merge commit is already on the target branch.
 
-        It does not matter which merger has put it there.
+        It does not matter which merger has put it there, or whether another one has held the task meanwhile.
         """
+        tasks = snapshot.board.tasks
+        held = {name: tasks[name] for name in snapshot.board.active if tasks[name].is_held_after_acceptance}
         checked = {
             name: task
-            for name, task in snapshot.waiting.items()
+            for name, task in (snapshot.waiting | held).items()
             if any(each.passed for each in task.checks or ()) or not self._log.records_checks_in_log
         }
         latest = await self._repository.history(target.tip, most=_SEARCHED_COMMITS_MAX) if checked else []
@@ -63,7 +70,9 @@ class MergeQueueDriver:
             # it was rebased
             if each.task in merges and each.submitted_commit == checked[each.task].commit not in each.parents:
                 await self._repository.delete_merged_branches([each.task], each.submitted_commit)
+        changes, approvals = {each.id: each.first_parent_change for each in latest}, await self._log.read_approvals()
         for name, (commit, check) in merges.items():
+            await self._approvals.flag_if_unapproved(name, checked[name], changes[commit], snapshot.rules, approvals)
             await self._log.record_merge(name, checked[name], commit, check)
         return MergerPassOutcome.CHANGED
 
@@ -99,5 +108,14 @@ class MergeQueueDriver:
                 each.tree, [tip, passed.batch[index].merge_parent_commit], message
             )
             merges.append(tip)
+        approvals = await self._log.read_approvals()
+        held = [
+            await self._approvals.hold_if_unapproved(
+                each.name, each.task, CommitChange(*ends), snapshot.rules, approvals
+            )
+            for each, ends in zip(passed.batch, pairwise([target.tip, *merges]), strict=True)
+        ]
+        if any(held):
+            return
         await self._repository.store_merge_receipts(merges, self._messages.sign)
         await self._keeper.move_target_branch(snapshot, target, tip, *(each.name for each in passed.batch))

@@ -227,6 +227,10 @@ class MergeRepository(Protocol):
         """Return the files that differ between two commits. A renamed file is listed under both names."""
         ...
 
+    async def find_added_secrets(self, before: str, after: str) -> Collection[tuple[str, str]]:
+        """Return the place and the rule of each secret that the commits from ``before`` to ``after`` add."""
+        ...
+
     async def history(
         self,
         tip: str,

@@ -18,8 +18,10 @@ from cluster.agents.policy.merging.problems import format_full_warning
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from cluster.agents.policy.text import sanitize_last_lines, sanitize_text_beginning, to_short_line
+from cluster.agents.receipts.registry import read_approvals
 from cluster.agents.steps import is_refused_by_guard, propose_with_text_or_placeholder
 from swoosh import limits
+from swoosh.approvals import Approvals
 from swoosh.client import Accepted, Outcome, Refused
 from swoosh.client.tasks import BoardSnapshot, FinishedCheck, WorkLocation
 from swoosh.outcome import Code
@@ -37,6 +39,7 @@ from swoosh.state import (
 RACE_GUARDS = (
     "task_accepted",
     "task_reopenable",
+    "hold_needed",
     "check_passed",
     "check_current",
     "target_unchanged",
@@ -58,7 +61,7 @@ class MergerStepNotRecorded(Exception):
 
 
 class StepRecordingOutcome(Enum):
-    """Says what happened to a merger's step that needs statechart version 6.
+    """Says what happened to a merger's step that older statecharts lack.
 
     The step was recorded, another step came first, or the cluster does not support it.
     """
@@ -143,10 +146,25 @@ class MergerLog:
         self._latest = QueueSnapshot(board, queue, waiting, self._machine)
         return self._latest
 
+    async def read_rules(self) -> TaskRules:
+        """Read the project's rules."""
+        return (await self._board.read()).rules
+
+    async def read_approvals(self) -> Approvals:
+        """Read whose approvals count now."""
+        return await read_approvals(self._board)
+
+    async def are_tasks_still_approved(self, snapshot: QueueSnapshot, tasks: Sequence[str]) -> bool:
+        """Return whether the keys that have approved the waiting ``tasks`` are still valid."""
+        if not tasks:
+            return True
+        approvals = await self.read_approvals()
+        return all(approvals.is_approved(snapshot.waiting[name], snapshot.rules) for name in tasks)
+
     async def is_snapshot_current(self, snapshot: QueueSnapshot, tasks: Sequence[str] = ()) -> bool:
         """Return whether the merger may still act on ``snapshot``.
 
-        It may if the project accepts steps, and three things are unchanged: the project's rules, the recorded commit of
+        It may if the project accepts steps, and these are unchanged: its rules, the policy, the recorded commit of
         the target branch, and the submissions of ``tasks``.
         """
         if await self._board.hold():
@@ -159,6 +177,7 @@ class MergerLog:
         return (
             same_tasks
             and same_target
+            and now.board.policy_hash == snapshot.board.policy_hash
             and (now.rules, now.following_state) == (snapshot.rules, snapshot.following_state)
         )
 
@@ -261,6 +280,19 @@ class MergerLog:
     async def record_merge(self, name: str, task: BoardTask, commit: str, check: int = 0) -> None:
         """Record that a task is merged in ``commit``. ``check`` is the number of the check that the task has passed."""
         _raise_unless_recorded(await self._board.merged(name, task.commit, commit, check=check))
+
+    async def hold_submission(self, name: str, task: BoardTask, holds: Sequence[str]) -> StepRecordingOutcome:
+        """Make a submission wait for an approval again. With ``holds``, only a person can give that."""
+        return _to_record_outcome(await self._board.hold_submission(name, task.commit, holds))
+
+    async def reopen_task_for_approval(self, name: str, task: BoardTask, reasons: Sequence[str]) -> None:
+        """Have work submitted again, which is the only way to another approval before statechart 10.
+
+        Only a repetition counts as a failed attempt, so that this ends if the agent's machine sees no cause for a hold.
+        """
+        again = "submit the work again, since it needs another approval: "
+        step = partial(self._board.reopen, failed=any(each.startswith(again) for each in task.reasons))
+        await self._propose_task_reopening(name, task, again + "; ".join(reasons), step)
 
     async def reopen_task_as_failed(self, name: str, task: BoardTask, reason: str, fails_with: str = "") -> None:
         """Reopen a task because its submission has failed. This counts as a failed attempt."""

@@ -18,6 +18,7 @@ from cluster.agents.git.change_id import compute_change_id
 from cluster.agents.git.command import MERGER_NAME, GitError, build_author_variables
 from cluster.agents.git.migrations import read_migration_conflict
 from cluster.agents.git.old_history import list_refs_containing, list_remote_branches_containing
+from cluster.agents.git.outgoing import scan_commits_before_push
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.history import read_commits, read_edits, read_history
@@ -189,6 +190,10 @@ class GitMergeRepository:
         return await self._git.read_nul_terminated_entries(
             "diff-tree", "-r", "-z", "--name-only", "--no-renames", one, other
         )
+
+    async def find_added_secrets(self, before: str, after: str) -> Collection[tuple[str, str]]:
+        """Return the place and the rule of each secret that the commits from ``before`` to ``after`` add."""
+        return (await scan_commits_before_push(self._git, [after], [before], ())).secret_places
 
     async def history(
         self,

@@ -17,6 +17,11 @@ def is_refused_by_old_statechart(outcome: Outcome) -> bool:
     )
 
 
+def is_refused_by_hold(outcome: Outcome) -> bool:
+    """Return whether a step was refused only because the project is on hold, and not for a secret of its own."""
+    return isinstance(outcome, Refused) and outcome.code in (Code.QUARANTINED, Code.PAUSED) and not outcome.findings
+
+
 def explain_unaccepted_step(outcome: Refused | Unknown) -> str:
     """Explain to the user why the cluster did not accept a proposed change to the task board, and what to do next."""
     if is_refused_by_old_statechart(outcome):

@@ -1,7 +1,7 @@
 """Makes text from users, agents and programs safe for the board, for terminals and for commit messages.
 
 A project is quarantined when a secret reaches its log, so no program output is sent before it has been scanned with the
-built-in policy.
+cluster's policy.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Sequence
-from functools import cache
 from typing import TYPE_CHECKING
 
 from swoosh.text import replace_unprintable
@@ -32,13 +31,11 @@ _LONG_STACK_PATTERN = re.compile(r"(?m)^(([ \t]++)at .*[\d)]\n\2at .*[\d)]$)(?:\
 """This matches a stack trace of Node or Java, which follows its error. The first group has the two innermost frames."""
 
 
-@cache
 def get_secret_scanner() -> Scanner:
-    """Return the scanner that finds secrets with the built-in policy."""
-    from cluster.shhh.policy import BUILT_IN
-    from cluster.shhh.scanner import Scanner
+    """Return the scanner that finds secrets with the cluster's policy."""
+    from cluster.shhh.process_scanner import PROCESS_SCANNER
 
-    return Scanner(BUILT_IN)
+    return PROCESS_SCANNER.scanner
 
 
 def strip_terminal_effects(text: str) -> str:

@@ -8,6 +8,7 @@ check, and nothing waits for the move.
 from __future__ import annotations
 
 from cluster.agents.git.branches import format_task_branch_name
+from cluster.agents.git.remote import PushBanned
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
 from cluster.agents.merging.warnings import MergerWarnings
@@ -50,7 +51,7 @@ class BaseBranchTracker:
             )
             raise RepositoryError(f"pull requests need a base, and {lacks}; push it, or use `swoosh up --base BRANCH`")
         target = TargetBranchState(branch, tips.get(branch, ""), tips[rules.base], rules)
-        if rules.delivery and target != self._left:
+        if rules.delivery and not board.hold and target != self._left:
             await self._move_target_to_base(target, queue)
         return TargetBranchState(rules.base, target.base_tip, target.base_tip, rules)
 
@@ -73,7 +74,7 @@ class BaseBranchTracker:
                 and await repository.move_branch_if_unchanged(target.branch, tip, target.tip)
             ):
                 return
-        except RemoteUnavailable:
+        except (RemoteUnavailable, PushBanned):
             return
         except RepositoryError as error:
             self._left = target

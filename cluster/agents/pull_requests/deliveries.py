@@ -20,12 +20,14 @@ from cluster.agents.git.branches import format_kept_branch_name, format_rework_b
 from cluster.agents.git.remote import PushContentRefused, RemoteAccessRefused
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merge_queue.batches import BatchTester
+from cluster.agents.merging.approvals import ApprovalChecker
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import MergerLog, MergerStepNotRecorded, QueueSnapshot
 from cluster.agents.merging.messages import BatchItem, MergeMessageWriter
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.merging.recorded_checks import CheckRecorder
+from cluster.agents.policy.commits.model import CommitChange
 from cluster.agents.policy.merging.problems import (
     MergerProblem,
     build_push_refused_warning,
@@ -113,11 +115,12 @@ class PullRequestPublisher:
         batches: BatchTester,
         checks: CheckRecorder,
         messages: MergeMessageWriter,
+        approvals: ApprovalChecker,
         notes: MergerReporter,
         clock: Clock,
     ) -> None:
         self._forge, self._repository, self._log, self._pulls = forge, repository, log, pulls
-        self._batches, self._notes, self._clock = batches, notes, clock
+        self._batches, self._approvals, self._notes, self._clock = batches, approvals, notes, clock
         self._conflicts = PullConflictDetector(forge, repository, batches, clock)
         self._trials = PullBranchTrialRunner(repository, batches)
         self._checks, self._writer = (
@@ -247,6 +250,8 @@ class PullRequestPublisher:
         if trial.result.tree == trial.start.tree and not (has_request or job.unmerged_dependencies):
             is_pushed = await self._repository.has_ancestor(target.tip, task.commit)
             # Somebody has put the work on the target.
+            approvals = await self._log.read_approvals()
+            await self._approvals.flag_if_unapproved(name, task, trial.change, job.snapshot.rules, approvals)
             await self._log.record_merge(name, task, task.commit if is_pushed else target.tip)
             return MergerPassOutcome.CHANGED
         # The base stays the same meanwhile. Otherwise a slow check would never end in a busy repository.
@@ -356,7 +361,10 @@ class PullRequestPublisher:
         )
         evidence = await self._writer.build_review_and_check_summary(landing, check, job.target, trial.start.commit)
         written = await self._writer.write_final_commits(job.snapshot, job.target, trial, evidence)
-        if await self._reload_job_if_unchanged(job) is None:  # hooks and signing may have taken minutes
+        if (now := await self._reload_job_if_unchanged(job)) is None:  # hooks and signing may have taken minutes
+            return MergerPassOutcome.CHANGED
+        change, approvals = CommitChange(trial.start.commit, trial.result.commit), await self._log.read_approvals()
+        if await self._approvals.hold_if_unapproved(name, now.task, change, now.snapshot.rules, approvals):
             return MergerPassOutcome.CHANGED
         if pull and dependencies and not (pull.is_draft or get_pull_request_dependencies(task)):
             await self._forge.set_pull_draft_state(pull.number, is_draft=True)  # before it gets their commits
@@ -479,7 +487,9 @@ class PullRequestPublisher:
     async def _reload_job_if_unchanged(self, job: _PullDeliveryJob) -> _PullDeliveryJob | None:
         """Read the board again, and return ``job`` with the new snapshot.
 
-        Return None if the job's inputs on the board have changed.
+        Return None if the job's inputs on the board have changed, or the project is on hold.
         """
         now = replace(job, snapshot=await self._log.read())
-        return now if job.name in now.snapshot.waiting and now.content_fingerprint == job.content_fingerprint else None
+        if now.snapshot.board.hold or job.name not in now.snapshot.waiting:
+            return None
+        return now if now.content_fingerprint == job.content_fingerprint else None

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.forges.interface import Forge
 from cluster.agents.merge_queue.batches import BatchTester
+from cluster.agents.merging.approvals import ApprovalChecker
 from cluster.agents.merging.interfaces import REMOTE_POLL_SECONDS, MergeRepository
 from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.messages import MergeMessageWriter
@@ -15,6 +16,7 @@ from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import TargetBranchState
+from cluster.agents.pull_requests.approvals import PullApprovalChecker
 from cluster.agents.pull_requests.base_branch import BaseBranchTracker
 from cluster.agents.pull_requests.deliveries import PullRequestPublisher
 from cluster.agents.pull_requests.log import PullEventRecorder
@@ -63,12 +65,16 @@ class PullRequestDriver:
         batches: BatchTester,
         checks: CheckRecorder,
         messages: MergeMessageWriter,
+        approvals: ApprovalChecker,
         notes: MergerReporter,
         clock: Clock,
     ) -> None:
         self._base_branch, self._notes, self._clock = base_branch, notes, clock
-        pulls = PullEventRecorder(board, clock)
-        self._deliveries = PullRequestPublisher(forge, repository, log, pulls, batches, checks, messages, notes, clock)
+        self._approvals = PullApprovalChecker(repository, log, approvals)
+        pulls = PullEventRecorder(board, self._approvals, clock)
+        self._deliveries = PullRequestPublisher(
+            forge, repository, log, pulls, batches, checks, messages, approvals, notes, clock
+        )
         self.watcher = PullWatcher(board, forge, repository, base_branch, pulls, messages, notes, clock)
         self._last_read: _CachedBaseBranch | None = None
 
@@ -91,7 +97,7 @@ class PullRequestDriver:
         )
         if not (last and is_current) or self._deliveries.has_due_deliveries(snapshot):
             last = self._last_read = _CachedBaseBranch(await self._base_branch.sync_target_with_base(), merges, now)
-        if last.base.rules != snapshot.rules:
+        if last.base.rules != snapshot.rules or await self._approvals.hold_unapproved_pulls(snapshot):
             return MergerPassOutcome.CHANGED
         progress = await self._deliveries.deliver_next_submission(snapshot, last.base)
         if progress is MergerPassOutcome.NOTHING and not self._deliveries.has_due_deliveries(snapshot):

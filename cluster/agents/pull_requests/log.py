@@ -12,6 +12,7 @@ from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.forges.policy.comments import format_forge_user
 from cluster.agents.merging.log import RACE_GUARDS, MergerStepNotRecorded, StepRecordingOutcome
 from cluster.agents.policy.refusals import explain_unaccepted_step, is_refused_by_old_statechart
+from cluster.agents.pull_requests.approvals import PullApprovalChecker
 from cluster.agents.pull_requests.policy.decision import (
     ApplyPullInputToTask,
     DeclineTask,
@@ -38,7 +39,8 @@ class PullEventRecorder:
     event first. Every method may raise ``MergerStepNotRecorded`` and ``Unavailable``.
     """
 
-    def __init__(self, board: Board, clock: Clock) -> None:
+    def __init__(self, board: Board, approvals: PullApprovalChecker, clock: Clock) -> None:
+        self._approvals = approvals
         self._board, self._claims = board, CommentClaims(board, "swoosh", clock)
 
     async def record_delivery(self, name: str, number: int, url: str, record: RecordDelivery) -> bool:
@@ -58,6 +60,7 @@ class PullEventRecorder:
 
     async def record_pull_merged(self, name: str, task: BoardTask, number: int, commit: str) -> bool:
         """Record that the forge has merged a task's pull request in ``commit``."""
+        await self._approvals.flag_if_unapproved(name, task)
         if not task.is_delivered:
             return check_accepted_or_lost_race(await self._board.merged_at_forge(name, number, commit))
         return check_accepted_or_lost_race(await self._board.merged(name, task.commit, commit, pull_request=number))
@@ -66,6 +69,7 @@ class PullEventRecorder:
         """Record that ``commit`` of the base branch has a delivered task's change, although its pull request was
         not merged.
         """
+        await self._approvals.flag_if_unapproved(name, task)
         return check_accepted_or_lost_race(await self._board.merged(name, task.commit, commit))
 
     async def record_feedback(

@@ -17,6 +17,7 @@ from cluster.agents.forges.policy import polling
 from cluster.agents.forges.policy.comments import add_comment_marker
 from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.git.branches import format_task_branch_name
+from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import MergerStepNotRecorded
@@ -131,8 +132,11 @@ class PullWatcher:
         """
         try:
             board, queue = await self._board.read_with_queue()
+            if board.hold:  # the forge keeps its events, and the end of the hold brings on the next poll
+                return False
             try:
-                await self._poll_and_sync_pulls(board, queue)
+                with guard_pushes(self._board):
+                    await self._poll_and_sync_pulls(board, queue)
                 has_recovered = self._warnings.clear(MergerProblem.FORGE_UNAVAILABLE)
             except OSError as error:
                 why = f"pull requests are neither opened nor followed now: {error}"

@@ -17,7 +17,8 @@ import msgspec
 
 from swoosh import principal, statements
 from swoosh.addresses import AddressGrammar
-from swoosh.client import Client, ClientError, Outcome, Refused, Unavailable
+from swoosh.approvals import Approvals
+from swoosh.client import Board, Client, ClientError, Outcome, Refused, Unavailable
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import Identity
@@ -114,6 +115,11 @@ async def read_identities(client: Client) -> dict[str, Identity]:
     """Read all identities that are registered in the cluster, including revoked identities, keyed by principal."""
     state = await client.state(CLUSTER, projection=["Identities"])
     return msgspec.convert(state.projection["Identities"]["Entries"] if state else {}, dict[str, Identity])
+
+
+async def read_approvals(board: Board) -> Approvals:
+    """Read whose approvals count in the board's project now."""
+    return Approvals(board.project, await read_identities(board.client))
 
 
 class IdentityCache:

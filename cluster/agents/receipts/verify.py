@@ -11,7 +11,6 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.agents.policy.submissions.approvals import APPROVALS_LOWERED_REASON_HASH
 from cluster.agents.receipts import format as receipts
 from cluster.agents.receipts.evidence import parse_evidence_trailer
 from cluster.agents.receipts.format import RawCommit, Receipt, ReceiptIdentity
@@ -25,6 +24,7 @@ from cluster.agents.receipts.trust import (
     map_keys_to_invitations,
 )
 from swoosh import statements
+from swoosh.approvals import APPROVALS_LOWERED_REASON_HASH
 from swoosh.errors import Malformed
 from swoosh.hashing import HASH_PREFIX
 from swoosh.state import CheckOutcome, EvidenceRun, Finding

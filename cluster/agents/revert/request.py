@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.agents.actions.base import SECRET_REDACTED_NOTICE
+from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
@@ -16,6 +17,7 @@ from cluster.agents.revert.reverter import RevertResult, TaskReverter
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.runtime.clock import Clock
+from cluster.shhh.process_scanner import PROCESS_SCANNER
 from swoosh.client import Board
 
 _NO_SANDBOX_WARNING = (
@@ -31,10 +33,12 @@ async def revert_task(
 
     Redact secrets in ``reason`` first, as every action of a person does.
     """
+    await PROCESS_SCANNER.adopt_cluster_policy(board.client)
     if (redacted := get_secret_scanner().redact_text(reason)) != reason:
         notify(SECRET_REDACTED_NOTICE)
     workspaces = WorkspaceFactory(
         home, clock, await choose_sandbox_mode(None, SandboxMode.PROTECT, lambda _: notify(_NO_SANDBOX_WARNING))
     )
     reverter = TaskReverter(board, board.client.principal, GitMergeRepository(home, clock), workspaces)
-    return await reverter.revert_merged_task(task, redacted, notify)
+    with guard_pushes(board):
+        return await reverter.revert_merged_task(task, redacted, notify)

@@ -20,6 +20,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial, reduce
 
+from msgspec import structs
+
 from cluster.agents.evidence.examiner import ExaminedWork, FailureCausedByWork, SubmissionExaminer
 from cluster.agents.evidence.policy import conclusions
 from cluster.agents.evidence.policy.diff import ClassifiedDiff
@@ -46,7 +48,7 @@ from cluster.agents.policy.attempts import outcomes, supervision
 from cluster.agents.policy.attempts.permissions import format_denied_command_advice, is_untrusted_task
 from cluster.agents.policy.commits.message_body import format_commit_body
 from cluster.agents.policy.ecosystems.source_files import list_previously_ignored_sources, list_still_missing_sources
-from cluster.agents.policy.refusals import explain_unaccepted_step, is_refused_by_old_statechart
+from cluster.agents.policy.refusals import explain_unaccepted_step, is_refused_by_hold, is_refused_by_old_statechart
 from cluster.agents.policy.rules import is_last_try
 from cluster.agents.policy.scheduling import members, scheduler
 from cluster.agents.policy.submissions.findings import format_finding
@@ -286,14 +288,18 @@ class TaskAttempt:
         """Send a heartbeat, which renews the claim's lease.
 
         It also reports the attempt's usage and the messages read so far, and shows ``note`` beside the task on the
-        board.
+        board. A project on hold takes no heartbeat and lets no claim expire, so a read confirms the claim instead.
         """
         connection, usage, messages = self._connection, sum_execution_usage(self.executions), self.messages
         withdraws = self.requests.is_request_withdrawn
         renew = partial(connection.board.renew, self.name, usage=usage, messages=messages, withdraws=withdraws)
         outcome = await connection.propose_step_with_text(
-            lambda text, key: renew(seconds=connection.lease, note=text, idem_key=key), note
+            lambda text, key: renew(seconds=connection.lease, note=text, idem_key=key), note, waits_for_hold=False
         )
+        if is_refused_by_hold(outcome):
+            if lost := supervision.detect_lost_claim((await connection.read_board()).tasks[self.name], self.number):
+                raise ClaimLost.from_reason(lost.reason)
+            return
         raise_unless_accepted(outcome)
         self._reported_usage, self._reported_messages = usage, messages
         if withdraws:
@@ -350,10 +356,9 @@ class TaskAttempt:
             return GateRefusal(("nothing was changed since it was rejected",))
         pushed = resumed.pushed if resumed else None
         body = format_commit_body(self.task, "" if self.summary == title else self.summary)
+        rules = structs.replace(self.board.rules, protected=self._connection.latest_snapshot.board.rules.protected)
         return await self._connection.call_with_retries(
-            lambda: self._repository.run_submission_gate(
-                self._agent, self.name, saved, title, self.board.rules, pushed, body
-            )
+            lambda: self._repository.run_submission_gate(self._agent, self.name, saved, title, rules, pushed, body)
         )
 
     def describe_work_for_testing(self, saved: SavedWork, submission: Submission) -> ExaminedWork:
@@ -467,17 +472,16 @@ class TaskAttempt:
     async def _publish_to_repository(
         self, saved: SavedWork, submission: Submission | None, *, owner: bool
     ) -> str | None:
-        # The task's pull request may have been found since.
-        latest = self._connection.latest_snapshot.board.tasks.get(self.name, self.task)
-        rework, protected = (
-            get_last_pushed_pull_commit(latest) is not None,
-            self._connection.latest_snapshot.board.rules.protected or (),
-        )
-        publish = partial(self._repository.publish_work_on_branch, owner=owner, rework=rework, protected=protected)
-        try:
-            self._published = PublishedWork(
-                saved, await self._connection.call_with_retries(lambda: publish(self.name, saved, submission))
+        async def publish() -> str | None:
+            # The rules may change, and the task's pull request may be found, while the remote is unavailable.
+            rules, tasks = self._connection.latest_snapshot.board
+            rework = get_last_pushed_pull_commit(tasks.get(self.name, self.task)) is not None
+            return await self._repository.publish_work_on_branch(
+                self.name, saved, submission, owner=owner, rework=rework, protected=rules.protected or ()
             )
+
+        try:
+            self._published = PublishedWork(saved, await self._connection.call_with_retries(publish))
         except PushNotCompleted as error:
             if submission and isinstance(error, PushContentRefused):
                 raise

@@ -6,11 +6,13 @@ from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from cluster.agents.compatibility.board import CompatibleBoard
+from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.interfaces import RemoteUnavailable
+from cluster.agents.policy.refusals import is_refused_by_hold
 from cluster.agents.steps import propose_with_text_or_placeholder
 from cluster.runtime.backoff import ExponentialBackoff
 from cluster.runtime.clock import Clock
-from swoosh.client import Board, Client, Outcome, Refused, Rejected, Unavailable, Unknown
+from swoosh.client import Client, Outcome, Refused, Rejected, Unavailable, Unknown
 from swoosh.client.board_view import BoardCache
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.outcome import Code
@@ -33,7 +35,7 @@ class SharedBoardView:
 
     async def read(self, client: Client, project: str) -> FullBoardSnapshot:
         """Read the board, and keep it as the latest snapshot. Raise the same errors as ``Board.read``."""
-        self.latest = await Board(client, project, self.board).snapshot()
+        self.latest = await CompatibleBoard(client, project, self.board).snapshot()
         return self.latest
 
 
@@ -86,7 +88,9 @@ class AgentConnection:
         assert self._view.latest is not None, "an agent reads the board before it does anything"
         return self._view.latest
 
-    async def propose_step(self, take: Callable[[str | None], Awaitable[Outcome]]) -> Outcome:
+    async def propose_step(
+        self, take: Callable[[str | None], Awaitable[Outcome]], *, waits_for_hold: bool = True
+    ) -> Outcome:
         """Propose a step to the cluster by calling ``take``, and retry while the cluster is unavailable.
 
         ``take`` receives the idempotency key to use, so that a repeated step is applied only once.
@@ -99,9 +103,11 @@ class AgentConnection:
             key = outcome.idem_key if isinstance(outcome, Unknown) else key
             return outcome
 
-        return await self.call_with_retries(again)
+        return await self.call_with_retries(again, waits_for_hold=waits_for_hold)
 
-    async def propose_step_with_text(self, take: Callable[[str, str | None], Awaitable[Outcome]], text: str) -> Outcome:
+    async def propose_step_with_text(
+        self, take: Callable[[str, str | None], Awaitable[Outcome]], text: str, *, waits_for_hold: bool = True
+    ) -> Outcome:
         """Propose a step that puts an agent's ``text`` on the board, with retries.
 
         Use a placeholder if the nodes' policy forbids the text.
@@ -109,19 +115,24 @@ class AgentConnection:
         ``take`` sends the step, and receives the text and the idempotency key.
         """
         return await propose_with_text_or_placeholder(
-            lambda allowed: self.propose_step(lambda key: take(allowed, key)), text
+            lambda allowed: self.propose_step(lambda key: take(allowed, key), waits_for_hold=waits_for_hold), text
         )
 
-    async def call_with_retries(self, call: Callable[[], Awaitable[T]]) -> T:
+    async def call_with_retries(self, call: Callable[[], Awaitable[T]], *, waits_for_hold: bool = True) -> T:
         """Await ``call``, a request to the cluster or the git remote, and return its response.
 
-        If the connection has a ``waiting`` callback, retry until the response is final.
+        If the connection has a ``waiting`` callback, retry until the response is final. Without ``waits_for_hold``, a
+        refusal because the project is on hold is final too.
 
         Raises:
             Rejected: The project has ended.
         """
-        if self._waiting is None:
-            return await call()
+        with guard_pushes(self.board):
+            return await (self._retry_until_final(call, self._waiting, waits_for_hold) if self._waiting else call())
+
+    async def _retry_until_final(
+        self, call: Callable[[], Awaitable[T]], waiting: Callable[[str], None], waits_for_hold: bool
+    ) -> T:
         pauses = ExponentialBackoff(1.0, self.heartbeat_interval_seconds)
         while True:
             try:
@@ -130,21 +141,23 @@ class AgentConnection:
                     raise Rejected(answer.code, answer.reasons)
                 if not isinstance(answer, Unknown | Refused) or _is_final_refusal(answer):
                     return answer
+                if not waits_for_hold and is_refused_by_hold(answer):
+                    return answer
                 why = f"the cluster: {answer.reason if isinstance(answer, Unknown) else answer}"
             except Unavailable as error:
                 why = f"the cluster: {error}"
             except RemoteUnavailable as error:
                 why = f"the remote: {error}"
-            self._waiting(f"waits for {why}")
+            waiting(f"waits for {why}")
             await self.clock.sleep(pauses.advance_and_get_pause_seconds())
 
 
 def _is_final_refusal(answer: Outcome) -> bool:
     """Return whether ``answer`` is a refusal that retrying cannot overcome.
 
-    Such a refusal stands until somebody changes the request or the board. A refusal because the project is in
-    quarantine is only temporary.
+    Such a refusal stands until somebody changes the request or the board. A refusal because the project is on
+    hold is only temporary.
     """
-    if not isinstance(answer, Refused) or (answer.code == Code.QUARANTINED and not answer.findings):
+    if not isinstance(answer, Refused) or is_refused_by_hold(answer):
         return False
     return not answer.retryable or answer.code == Code.GUARD_REJECTED

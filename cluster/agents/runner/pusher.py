@@ -7,15 +7,19 @@ one machine.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from math import inf
 
+from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.git.remote import PushBlockedByScan, PushContentRefused, RemoteAccessRefused
 from cluster.agents.interfaces import Repository, RepositoryError
+from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.agents.policy.submissions.unpushed import RETRY_SECONDS, RETRY_SECONDS_MAX, is_push_due
 from cluster.agents.policy.text import to_one_line
+from cluster.agents.receipts.registry import read_approvals
 from cluster.agents.runner.attempt import get_last_pushed_pull_commit
 from cluster.agents.steps import propose_with_text_or_placeholder
 from cluster.runtime.backoff import ExponentialBackoff
@@ -72,12 +76,14 @@ class SubmissionPusher:
         Stop at the first failure, since forges lock out a client after many failed logins. The failed submission is
         tried last in the next call, so that it holds up no other submission.
         """
-        with suppress(ClientError, RepositoryError, OSError):
+        with suppress(ClientError, RepositoryError, OSError), guard_pushes(self._board):
             board = await self._board.read()
             due = [name for name in board.active if is_push_due(board.tasks[name])]
             self._tried = {name: self._tried[name] for name in due if name in self._tried}
             for name in sorted(due, key=lambda name: self._tried.get(name, -inf)):
                 board = await self._board.read()  # an earlier push may have taken long
+                if board.hold:
+                    return False
                 self._tried[name] = self._clock.monotonic()
                 if is_push_due(task := board.tasks[name]) and not await self._try_push_submission(
                     name, task, board.rules
@@ -88,13 +94,13 @@ class SubmissionPusher:
 
     async def _try_push_submission(self, name: str, task: BoardTask, rules: TaskRules) -> bool:
         """Try to push the submission of the task ``name``. Return True if this machine need not try that push again."""
-        cleared = task.commit if task.is_push_allowed else task.base
-        scan = PushScanOptions(rules.protected or (), [cleared] if cleared else [])
+        if task.is_push_allowed and not (await read_approvals(self._board)).is_push_allowed(task):
+            return await self._withhold_submission(name, task, (), "the key that allowed its push is no longer valid")
         try:
-            branch = await self._repository.push_delayed_submission(
-                name, task.commit, scan, rework=get_last_pushed_pull_commit(task) is not None
-            )
-        except (PushContentRefused, PushBlockedByScan) as error:
+            branch = await self._scan_and_push(name, task, rules)
+        except PushBlockedByScan as error:
+            return await self._withhold_submission(name, task, error.findings, error.reason)
+        except PushContentRefused as error:
             return await self._report_push_failure(name, task, error.reason, failed=True)
         except RemoteAccessRefused as error:
             if task.unpushed and error.reason != task.unpushed.reason:
@@ -105,6 +111,26 @@ class SubmissionPusher:
         if is_recorded := isinstance(await self._board.pushed(name, task.commit, branch), Accepted):
             self._say(f"The work on {name} is pushed to {branch}.")
         return is_recorded
+
+    async def _scan_and_push(self, name: str, task: BoardTask, rules: TaskRules) -> str | None:
+        """Push the submission. An operator's permission covers only the findings of which the operator was told."""
+        rework = get_last_pushed_pull_commit(task) is not None
+        push = partial(self._repository.push_delayed_submission, name, task.commit, rework=rework)
+        try:
+            return await push(PushScanOptions(rules.protected or (), [task.base] if task.base else []))
+        except PushBlockedByScan as error:
+            if not (task.is_push_allowed and set(error.findings) <= set(task.holds or ())):
+                raise
+        return await push(PushScanOptions(cleared=[task.commit]))
+
+    async def _withhold_submission(self, name: str, task: BoardTask, holds: Sequence[str], reason: str) -> bool:
+        """Make the push wait for an operator. Before statechart 10, the work has to go back to its agent instead."""
+        outcome = await self._board.hold_submission(name, task.commit, holds, withhold=bool(holds))
+        if is_refused_by_old_statechart(outcome):
+            return await self._report_push_failure(name, task, reason, failed=True)
+        if isinstance(outcome, Accepted):
+            self._say(f"The work on {name} is not pushed before you allow that: {to_one_line(reason)}")
+        return isinstance(outcome, Accepted)
 
     async def _report_push_failure(self, name: str, task: BoardTask, reason: str, *, failed: bool) -> bool:
         outcome = await propose_with_text_or_placeholder(

@@ -11,11 +11,13 @@ from functools import partial
 from pathlib import Path
 
 from cluster.agents import names
+from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.connecting import open_repository_client
 from cluster.agents.councils.seats import CouncilSeatKeeper, LocalCouncilMember
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import SubmissionExaminer
 from cluster.agents.git.branches import SharedBranches
+from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.names import ReservedName
@@ -113,6 +115,7 @@ async def run_agents(
                 raise
             where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
             raise Unavailable(f"{where}; start it with `swoosh up`") from None
+        stack.enter_context(guard_pushes(CompatibleBoard(person, member.project)))
         watching = (shared.relay_board_changes(person, member.project, clock), memory.sample_memory_periodically(clock))
         stack.push_async_callback(cancel_and_wait, [asyncio.ensure_future(each) for each in watching])
         starter, agents = _TeamStarter(home, person, stack), list[list[PoolAgent]]()

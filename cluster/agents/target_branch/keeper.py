@@ -93,13 +93,16 @@ class TargetBranchManager:
     ) -> bool:
         """Move the target branch to ``commit``, and return whether it moved.
 
-        The branch stays if somebody else has moved it, or if the board has changed since ``snapshot`` in a way that
-        affects ``tasks``.
+        The branch stays if somebody else has moved it, or if the board or a key has changed since ``snapshot`` in a way
+        that affects ``tasks``.
 
         Raises:
             RepositoryError: The branch cannot be moved now.
         """
-        if not await self._log.is_snapshot_current(snapshot, tasks):
+        if not (
+            await self._log.are_tasks_still_approved(snapshot, tasks)
+            and await self._log.is_snapshot_current(snapshot, tasks)
+        ):
             return False
         if await self._repository.move_branch_if_unchanged(target.branch, commit, target.tip):
             return True

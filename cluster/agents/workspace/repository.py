@@ -19,7 +19,7 @@ from cluster.agents.git.branches import (
 )
 from cluster.agents.git.command import AGENT_EMAIL_SUFFIX, Git, GitError
 from cluster.agents.git.dependencies import commit_unmerged_dependencies, find_own_change_base
-from cluster.agents.git.remote import PushContentRefused, PushNotCompleted, RefUpdate, RemoteAccessRefused
+from cluster.agents.git.remote import PushBanned, PushContentRefused, PushNotCompleted, RefUpdate, RemoteAccessRefused
 from cluster.agents.interfaces import (
     ALL_PATHS_PATTERNS,
     AgentIdentity,
@@ -208,7 +208,7 @@ class GitRepository:
             if not (submission and isinstance(error, PushContentRefused)):  # its agent goes on, in the same workspace
                 await (here.store_owner_work(work) if owner else here.store_other_work(commit))
                 await note_published()
-            if isinstance(error, RemoteAccessRefused):  # that may have come before the scan, whose findings matter more
+            if isinstance(error, RemoteAccessRefused | PushBanned):  # the scan's findings matter more
                 await self._branches.shared.raise_if_push_unsafe(
                     [RefUpdate(f"refs/heads/{format_task_branch_name(task)}", commit)], scan
                 )

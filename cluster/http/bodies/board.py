@@ -17,6 +17,7 @@ from swoosh.client.task_index import STATE_DISPLAY_ORDER, TaskGroup, get_task_in
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.council_tasks import CouncilTaskLister, CouncilTaskPage
 from swoosh.errors import Malformed
+from swoosh.state import find_project_hold
 
 
 def require_project_can_have_board(project: state.Project) -> state.Project:
@@ -115,6 +116,7 @@ def _encode_board_chunks(
         "rules": regions.tasks.rules,
         "pools": regions.tasks.pools or {},
         **({"council": council} if council else {}),
+        **({"hold": hold} if (hold := find_project_hold(regions)) else {}),
     }
     yield msgspec.json.encode({**about, **head, **always})[:-1] + b',"tasks":{'
     separator = b""

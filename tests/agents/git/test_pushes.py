@@ -22,10 +22,13 @@ from cluster.agents.runner.pusher import SubmissionPusher
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
+from tests.helpers import worker_world
+from tests.helpers.charts import released_chart
 from tests.helpers.gits import Repository
 from tests.helpers.merging import sure
+from tests.helpers.restrictions import OWN_POLICY, OWN_SECRET, pause, quarantine, revoke
 from tests.helpers.scripted_claude import script
-from tests.helpers.scripts import Story
+from tests.helpers.scripts import Story, until
 from tests.helpers.source_tree import ROOT
 
 pytestmark = pytest.mark.system
@@ -120,7 +123,9 @@ async def test_branches_with_a_secret_are_not_shared_unasked(story):
     story.atlas.git("switch", "--quiet", "--create", "swoosh/tasks/parser")
     story.atlas.commit({"conf.py": SECRET})
     with pytest.raises(GitError, match=r"secret .* push it yourself"):
-        await start_sharing_branches_on_remote(await find_repository_home(story.where), story.say)
+        await start_sharing_branches_on_remote(
+            await find_repository_home(story.where), story.board(), story.say, "origin"
+        )
     assert not story.has_published(SECRET) and not (await find_repository_home(story.where)).remote
 
 
@@ -278,3 +283,53 @@ def test_the_remotes_words_come_without_giteas_empty_errors():
 
 def test_the_remotes_words_come_without_gits_and_without_secrets():
     assert extract_remote_message(declined(f"Found {SECRET}    ")) == "Found [REDACTED]\npre-receive hook declined"
+
+
+@pytest.mark.parametrize(("hold", "is_old"), [(quarantine, False), (pause, False), (quarantine, True)])
+async def test_a_hold_stops_the_agent_and_its_work_is_saved_but_not_pushed_in_a_quarantine(
+    tmp_path, monkeypatch, hold, is_old
+):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    if is_old:
+        monkeypatch.setattr(worker_world, "the_chart", lambda: released_chart("9"))
+    story, started = Shared(tmp_path), tmp_path / "started"
+    story.world.unknown_fields = ("hold", "policy_hash") if is_old else ()
+    await story.add("parser")
+    command = f"test -e half && echo rest > rest && exit; echo first-half > half; touch '{started}'; sleep 600"
+    async with story.running("alice", command):
+        await until(started.exists)
+        end = hold(story.world.solo)
+        await until(lambda: story.has_said("waits for the cluster" if is_old else "starts nothing for now"))
+        assert story.has_published("first-half") == (hold is pause)
+        end()
+        await until(lambda: story.has_said("has submitted"))
+    task = await story.task("parser")
+    assert (task.failures, task.attempts[0].cause) == (0, "pause") and {"half", "rest"} <= story.files(task.commit)
+
+
+async def test_a_permission_to_push_covers_neither_a_later_policy_nor_a_quarantine_and_ends_with_its_key(story):
+    await story.add("parser")
+    assert await story.run("alice", f"{LEAK}; echo {OWN_SECRET} > own.py")
+    commit = (await story.task("parser")).commit
+    sure(await story.board().allow_push("parser", commit))
+    story.world.policy = OWN_POLICY
+    assert await story.push()
+    task = await story.task("parser")
+    assert task.is_withheld and "acme-key" in task.holds[-1] and not task.failures
+    sure(await story.board().allow_push("parser", commit))
+    end = quarantine(story.world.solo)
+    assert not await story.push()
+    end()
+    revoke(story.world.solo, "op")
+    assert await story.push() and (await story.task("parser")).is_withheld and not story.has_published(SECRET)
+
+
+async def test_branches_are_not_shared_in_a_quarantine(story):
+    story.atlas.git("config", "--unset", "swoosh.remote")
+    story.atlas.git("branch", "swoosh/merged")
+    quarantine(story.world.solo)
+    with pytest.raises(GitError, match="the project is quarantined"):
+        await start_sharing_branches_on_remote(
+            await find_repository_home(story.where), story.board(), story.say, "origin"
+        )
+    assert story.there("branch", "--format=%(refname:short)") == "main"

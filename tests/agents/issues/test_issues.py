@@ -15,6 +15,7 @@ from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
 from tests.helpers.forge_servers.server import reply_of
 from tests.helpers.issue_site import COMMIT, MERGE, Site, followed, site
+from tests.helpers.restrictions import pause, quarantine
 
 __all__ = ["followed", "site"]
 
@@ -643,3 +644,14 @@ def test_a_status_that_another_helper_posts_during_a_pass_is_not_posted_again(si
     site.forge.interfere = post_for_the_second_issue
     site.loop.run_until_complete(site.helper().sync_now())
     assert "waits for an agent" in site.status(2)
+
+
+@pytest.mark.parametrize("hold", [quarantine, pause])
+def test_what_happens_at_issues_in_a_hold_takes_effect_when_it_ends(followed, hold):
+    end = hold(followed.solo)
+    followed.forge.close("grace", 1)
+    followed.labelled()
+    followed.wait(300)
+    end()
+    followed.wait()
+    assert [task.state for _, task in sorted(followed.tasks.items())] == ["DROPPED", "OPEN"]

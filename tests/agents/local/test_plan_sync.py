@@ -18,6 +18,7 @@ from swoosh.client import Accepted, Board, Unavailable
 from swoosh.client.transport import SystemClientEntropy
 from tests.helpers.charts import released_chart
 from tests.helpers.gits import Repository
+from tests.helpers.restrictions import quarantine
 from tests.helpers.worker_world import PROJECT, World, sdk
 
 PLAN = "- [ ] Paint it red {#paint}\n- [ ] Feed the walrus {#walrus}\n- [ ] Watch the heron {#heron}\n"
@@ -32,7 +33,7 @@ class Run:
         self.repository, self.clock, self.said = Repository(folder / "atlas"), ManualClock(), []
         self.repository.commit({"PLAN.md": PLAN})
         self.file, self.git, world = self.repository.path / "PLAN.md", self.repository.git, World()
-        world.solo = Solo(chart) if chart else world.solo
+        self.solo = world.solo = Solo(chart) if chart else world.solo
         drive(world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
         world.busy = False
         self.board, self.agent = (Board(sdk(world, who, SystemClientEntropy()), PROJECT) for who in ("op", "alice"))
@@ -286,3 +287,14 @@ async def test_a_run_that_ends_by_itself_does_not_start_without_the_new_items(ru
     run.file.write_text(f"{PLAN}- [ ] Otter\n")
     with pytest.raises(ValueError, match=r"a bisection is in progress\. .* leave out --until-done"):
         await run.start(can_wait=False)
+
+
+async def test_a_run_starts_in_a_quarantine_and_follows_the_plan_afterwards(run):
+    end = quarantine(run.solo)
+    run.file.write_text(f"{PLAN}- [ ] Otter {{#otter}}\n")
+    await run.start()
+    assert [need.kind for need in BoardNeedsCollector(BoardViewInputs(PROJECT, await run.board.snapshot(), 0))] == [
+        "quarantine"
+    ]
+    end()
+    assert "added otter" in await run.look(RETRY_DELAY_SECONDS)

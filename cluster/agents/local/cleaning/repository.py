@@ -18,6 +18,7 @@ from cluster.agents.checks import caches, output
 from cluster.agents.connecting import are_own_nodes_stopped, open_repository_client
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import GitError
+from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.cleaning.items import CleanupItem, Removability, build_cleanup_item_from_paths, remove_paths
@@ -157,9 +158,11 @@ def _release_if_acquired(lock: int | None) -> bool:
 async def _recover_workspaces(home: RepositoryHome, clock: Clock, _: list[str]) -> None:
     """Save and delete abandoned workspaces, as the next start of an agent would.
 
-    Each workspace is saved inside the sandbox that it was created with.
+    Each workspace is saved inside the sandbox that it was created with. Its work stays on this machine.
     """
-    if left := await GitRepository(WorkspaceFactory(home, clock, SandboxMode.OFF)).recover_abandoned_workspaces([]):
+    with guard_pushes(None):
+        left = await GitRepository(WorkspaceFactory(home, clock, SandboxMode.OFF)).recover_abandoned_workspaces([])
+    if left:
         raise OSError("; ".join(left))
 
 

@@ -8,7 +8,7 @@
 6. It queues while the running attempts leave no memory for another one.
 7. It takes a task.
 
-With ``once``, an agent quits where it would wait, but it does queue.
+With ``once``, an agent quits where it would wait, but it does queue, and waits for the end of a project's hold.
 """
 
 from __future__ import annotations
@@ -42,11 +42,13 @@ DELAYED_MERGE_WAIT_SECONDS = 30.0
 SHORTAGE_RECHECK_SECONDS = 15.0
 _STEERING_TRANSITIONS = (
     *("TASK_STOPPED", "TASK_DROPPED", "TASK_RETURNED", "TASK_REOPENED", "TASK_JUDGED", "BRIEF_REVISED"),
-    "BRIEF_CRITERION_UNMET",
+    *("BRIEF_CRITERION_UNMET", "TASK_RULES_CHANGED"),
     *("TASK_MESSAGED", "TASK_REQUEST_ANSWERED", "BUDGETS_SET", "AGENTS_PAUSED", "AGENTS_RESUMED"),
     *("TASK_STEERED", "TASK_DECLINED", "TASK_MERGED_AT_FORGE", "TASK_MERGE_MISSED"),
     "",  # steps may have been missed
 )
+_HOLD_PREFIXES = ("POLICY_", "CONTROL_", "LICENSE_", "INGESTION_REJECTED")
+"""The names of the transitions that can begin or end a hold start like this."""
 _USAGE_TRANSITIONS = ("TASK_RENEWED", "TASK_DONE", "TASK_ATTEMPT_RECORDED", "BRIEF_PLANNED", "BRIEF_VERIFIED")
 
 
@@ -163,7 +165,7 @@ def decide_agent_action(
     if (wait := _find_reason_to_wait(now, hold)) is None:
         return WaitForMemory(now.no_room) if now.no_room else TakeTask(now.candidates)
     is_hopeless = now.until_done and wait.cooldown is not None and wait.cooldown.is_waiting_futile
-    return QuitEarly(wait.cause, wait.reason) if now.once or is_hopeless else wait
+    return QuitEarly(wait.cause, wait.reason) if (now.once and not board.hold) or is_hopeless else wait
 
 
 def _is_no_agent_work_left(now: AgentDecisionInputs, hold: supervision.PauseOrBudgetHold | None) -> bool:
@@ -220,8 +222,10 @@ def can_change_available_tasks(transition: str, offers: scheduler.AvailableWork 
 
 def does_transition_affect_running_agents(transition: str, rules: TaskRules) -> bool:
     """Return whether running attempts and reviews must be notified of ``transition``."""
-    return transition in _STEERING_TRANSITIONS or (
-        transition in _USAGE_TRANSITIONS and bool(rules.task_budget or rules.day_budget)
+    return (
+        transition in _STEERING_TRANSITIONS
+        or transition.startswith(_HOLD_PREFIXES)
+        or (transition in _USAGE_TRANSITIONS and bool(rules.task_budget or rules.day_budget))
     )
 
 

@@ -3,6 +3,7 @@
     on the board                         new attempts and reviews     running ones
     the agents are paused                none begin                   finish
     they are paused with ``now``         none begin                   stop
+    the project is on hold               none begin                   stop
     the day's budget is spent            none begin until 00:00 UTC   stop
     a task's budget is spent             none begin for that task     of that task stop
     a task is stopped or dropped         none begin for that task     of that task stop
@@ -67,8 +68,10 @@ class PauseOrBudgetHold:
 
 
 def find_pause_or_budget_hold(snapshot: FullBoardSnapshot, now_ms: int) -> PauseOrBudgetHold | None:
-    """Return the pause or spent daily budget that prevents new attempts and reviews, or None if agents may work."""
+    """Return the hold, pause or spent daily budget that prevents new attempts and reviews, or None."""
     rules = snapshot.board.rules
+    if hold := snapshot.board.hold:
+        return PauseOrBudgetHold(AttemptCause.PAUSE, hold.reason)
     if spent := budgets.day_spent(rules, snapshot.usage, now_ms):
         reason = f"{spent}; wait until 00:00 UTC, or raise it with `swoosh budget --day`"
         return PauseOrBudgetHold(AttemptCause.BUDGET, reason, budgets.compute_next_day_start_ms(now_ms))
@@ -194,6 +197,8 @@ def _decide_pause_or_budget_stop(
     snapshot: FullBoardSnapshot, task: BoardTask, unreported: Usage, now_ms: int
 ) -> StopRunOrder | None:
     rules, more = snapshot.board.rules, UsageTotal(unreported)
+    if hold := snapshot.board.hold:
+        return StopRunOrder(AttemptCause.PAUSE, hold.reason)
     if rules.paused and rules.paused.now:
         return StopRunOrder(AttemptCause.PAUSE, AGENTS_PAUSED_REASON)
     spent = None

@@ -49,6 +49,8 @@ class MergerProblem(StrEnum):
     WORK_LOST = "work_lost"
     """The target branch was deleted while it had work that the base branch lacks."""
     WORK_RESTORED = "work_restored"
+    MERGED_UNAPPROVED = "merged_unapproved"
+    """Git has merged work that lacks an approval. From statechart 10 on, the task records this instead."""
     KEYS_UNCERTIFIED = "keys_uncertified"
     REPOSITORY_ERROR = "repository_error"
     CLUSTER_ERROR = "cluster_error"
@@ -132,6 +134,7 @@ ONE_TIME_PROBLEMS = frozenset(
         MergerProblem.OLD_HISTORY,
         MergerProblem.WORK_LOST,
         MergerProblem.WORK_RESTORED,
+        MergerProblem.MERGED_UNAPPROVED,
         MergerProblem.REWORK_UNMERGED,
         MergerProblem.CHANGE_MISSING,
         MergerProblem.FORGE_RIGHTS,

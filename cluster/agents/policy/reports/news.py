@@ -89,7 +89,7 @@ def _is_change_worth_reporting(name: str, before: BoardSnapshot, after: BoardSna
     match derive_task_status(name, before), derive_task_status(name, after):
         case was, ApprovedByCouncil():
             return not isinstance(was, ApprovedByCouncil)
-        case _, AgentWorking() | InReview(holds=()) if task.agent in agents:
+        case _, AgentWorking() | InReview(holds=()) if task.agent in agents and old.state != TaskState.ACCEPTED:
             return False
         case _ if has_moved:
             return True
@@ -126,6 +126,8 @@ def describe_task_progress(name: str, board: BoardSnapshot) -> str:
             return f"{name} needs you, it {explain_stuck_status(status)} (`swoosh task show {name}`)"
         case PlanProposed(tasks):
             return f"{name} needs you, {agent} proposes {format_count_with_noun(len(tasks), 'task')} (`{step}`)"
+        case InReview() if task.is_held_after_acceptance:
+            return f"{name} is in review again; {why or 'its approvals no longer suffice'} (`swoosh task show {name}`)"
         case InReview() if why:
             return f"{agent} has submitted {name}; {why} (`swoosh task show {name}`)"
         case InReview():

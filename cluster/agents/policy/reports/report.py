@@ -58,7 +58,7 @@ from swoosh.client.check_status import MergedCheckStatus, get_merged_check_statu
 from swoosh.client.task_index import IndexedTasks, count_board_tasks
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.hlc import duration_text
-from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectUsage, TaskRules, TaskState
+from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectHold, ProjectUsage, TaskRules, TaskState
 
 LISTED_TASKS_MAX = 20
 """The text report lists at most this many merged tasks, and as many waiting ones."""
@@ -116,6 +116,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     usage: ProjectUsage = ProjectUsage()
     pools: dict[str, AgentPool] = {}
     council: BoardCouncil | None = None
+    hold: ProjectHold | None = None
     started_ms: int = 0
     state: RunState = RunState.RUNNING
     error: str | None = None
@@ -132,7 +133,7 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def board(self) -> BoardSnapshot:
         """This is the recorded board, with its rules and tasks."""
-        return BoardSnapshot(self.rules, self.tasks, self.council)
+        return BoardSnapshot(self.rules, self.tasks, self.council, self.hold)
 
     @property
     def restart_command(self) -> str:
@@ -181,7 +182,8 @@ class MergedTaskSummary(msgspec.Struct, frozen=True):
     """Describes a merged task for the report.
 
     It holds the merge commit, says whether that commit was checked, and says whether people have altered the work.
-    ``not_covered`` says that the check is known not to read some of the changed source files.
+    ``not_covered`` says that the check is known not to read some of the changed source files. ``unapproved`` says why
+    the work needed an approval that it did not have when its merge was recorded.
     """
 
     task: str
@@ -190,6 +192,7 @@ class MergedTaskSummary(msgspec.Struct, frozen=True):
     check: MergedCheckStatus
     altered: bool = False
     not_covered: bool = False
+    unapproved: tuple[str, ...] = ()
 
 
 class CouncilReport(msgspec.Struct, frozen=True):
@@ -367,6 +370,7 @@ def _summarize_merged_task(name: str, board: BoardSnapshot) -> MergedTaskSummary
         get_merged_check_status(task),
         was_change_altered_at_forge(task),
         bool(list_coverage_findings(task)),
+        task.unapproved or (),
     )
 
 
@@ -561,6 +565,9 @@ def _format_finished_tasks(report: RunReport) -> Iterator[str]:
 
 
 def _format_queue_warnings(report: RunReport) -> Iterator[str]:
+    if unapproved := [each for each in report.merged if each.unapproved]:
+        yield "\nMerged without the approval that the rules ask for (`swoosh task revert TASK` undoes one):"
+        yield from (f"  {each.task}: {to_one_line('; '.join(each.unapproved))}" for each in unapproved)
     if report.flaky_checks:
         often = format_repeat_count(report.flaky_checks)
         yield f"\nThe check is flaky: {often} it failed and then passed on the same files. No task was blamed for that."

@@ -81,7 +81,6 @@ from swoosh.state import (
     PullState,
     RequestKind,
     RunningCheck,
-    TaskRules,
     TaskState,
     Usage,
     WaitCause,
@@ -217,19 +216,23 @@ def explain_stuck_status(status: RetryLimitReached | StuckUntilRetry) -> str:
 
 
 def explain_pause_or_spent_budget(board: BoardSnapshot, usage: ProjectUsage, now_ms: int) -> str | None:
-    """Say why no agent may begin any task now: a person has paused the agents, or today's budget is spent.
+    """Say why no agent may begin any task now: a hold, a pause of the agents, or today's spent budget.
 
     Return None if the agents may work.
     """
+    if board.hold:
+        return board.hold.reason
     if board.rules.paused:
         return describe_agent_pause(board.rules.paused)
     spent = budgets.day_spent(board.rules, usage, now_ms)
     return spent and f"{spent}, and go on at 00:00 UTC"
 
 
-def suggest_command_to_resume_agents(rules: TaskRules) -> str:
-    """Say which command ends a pause or raises the spent daily budget."""
-    return "`swoosh resume` lets them go on" if rules.paused else "`swoosh budget --day` raises the budget"
+def suggest_command_to_resume_agents(board: BoardSnapshot) -> str:
+    """Say which command explains a hold, ends a pause or raises the spent daily budget."""
+    if board.hold:
+        return "`swoosh explain` says who can change that"
+    return "`swoosh resume` lets them go on" if board.rules.paused else "`swoosh budget --day` raises the budget"
 
 
 def describe_agent_pause(pause: AgentPause) -> str:
@@ -385,6 +388,8 @@ def format_task_summary(
             note = f"in review: {format_diff_command(name)}" if task.commit else "in review"
         case MergedStatus(is_reverted=True):
             note = "reverted"
+        case MergedStatus() if task.unapproved:
+            note = "merged without approval"
         case MergedStatus(is_altered=True):
             note = "altered at the forge"
         case MergedStatus() if list_coverage_findings(task):
@@ -409,6 +414,8 @@ def format_task_details(
     yield from _format_wait_details(status)
     if task.state == TaskState.MERGED and (reverted := describe_revert_status(name, board.tasks)):
         yield reverted
+    if task.state == TaskState.MERGED and task.unapproved:
+        yield f"It was merged without the approval that the rules ask for: {to_one_line('; '.join(task.unapproved))}"
     if pull := task.pull_request:
         yield f"Pull request ({pull.state}): {to_one_line(pull.url)}"
         if pull.altered:

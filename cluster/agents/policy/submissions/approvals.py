@@ -8,10 +8,8 @@ hash.
 from __future__ import annotations
 
 from swoosh import statements
+from swoosh.approvals import APPROVALS_LOWERED_REASON_HASH
 from swoosh.state import BoardTask, Verdict
-
-APPROVALS_LOWERED_REASON_HASH = "sha256-aa6b3d7f92227ae58b4b89bf0254d190101a17118a52999313c578d9156b4bca"
-"""This is the hash of ``rules.APPROVALS_LOWERED_REASON``. Released receipts contain it, so it never changes."""
 
 
 def get_real_review_verdicts(task: BoardTask) -> dict[str, Verdict]:

@@ -235,20 +235,23 @@ def scan(added: str, removed: str = "") -> ChangedLinesScan:
 
 
 def _find_likely_secrets(text: str) -> frozenset[SuspectedSecret]:
-    """Return the secrets that the secret scanner finds in ``text``, except for placeholders and values that look like
-    code.
+    """Return the secrets in ``text`` that the policy forbids.
 
-    The scanner is tuned for the replicated log, and without this filter would be too strict for source files.
+    The built-in rules are tuned for the replicated log, and would be too strict for source files. So their placeholders
+    and values that look like code are left out. A cluster's own rules apply as they are written.
     """
     if get_secret_scanner().redact_text(text) == text:
         return frozenset()
-    found = set()
-    for rule, probe in get_secret_scanner().policy.probes:
-        for match in probe.regex.finditer(text):
-            lines = re.split(r"\s|\\[nr]", match[1])
+    found, policy = set(), get_secret_scanner().policy
+    forbidden = policy.quarantining_rules
+    for rule, probe in policy.probes:
+        for match in probe.regex.finditer(text) if rule.name in forbidden else ():
+            is_own = rule in policy.document.rules
+            lines = match[1].splitlines() if is_own else re.split(r"\s|\\[nr]", match[1])
             value = max(lines, key=len)  # of a private key, one line stands for all
             is_assignment = probe.folds
-            if not _PLACEHOLDER_SECRET_PATTERN.search(value) and not (is_assignment and _is_made_of_words(value)):
+            is_harmless = _PLACEHOLDER_SECRET_PATTERN.search(value) or (is_assignment and _is_made_of_words(value))
+            if is_own or not is_harmless:
                 found.add(SuspectedSecret(rule.name, value))
     return frozenset(found)
 

@@ -67,6 +67,7 @@ from swoosh.state import (
     AttemptRole,
     BoardTask,
     CheckPurpose,
+    ProjectHold,
     PushCause,
     RequestKind,
     TaskState,
@@ -422,6 +423,30 @@ def _build_request_view(attempt: int, asked: AgentInputRequest) -> AgentRequestV
 # --- the project ------------------------------------------------------------------------------------------------------
 
 
+def _find_hold_need(source: BoardViewInputs) -> Iterator[NeedForPerson]:
+    hold, council = source.board.hold, source.board.council
+    if hold is ProjectHold.QUARANTINED or (council and council.is_quarantined):
+        yield _build_need(
+            NeedKind("quarantine", "Quarantined", "shield", ColourTone.DANGER),
+            budgets.format_utc_day(source.now_ms),
+            "The project is in quarantine",
+            "A scan found something that the policy forbids, such as a key. No agent runs until you have looked at it "
+            "and typed `swoosh quarantine release --reason checked`.",
+            subject=_ALL_TASKS_SUBJECT,
+            command=f"swoosh quarantine show --project {source.project}",
+        )
+    elif hold:
+        resume = f"""swoosh propose CONTROL_RESUMED --project {source.project} --inputs '{{"reason": "go on"}}'"""
+        yield _build_need(
+            NeedKind("hold", "On hold", "pause"),
+            f"{hold}:{budgets.format_utc_day(source.now_ms)}",
+            task_wording.capitalize_first_letter(hold.reason),
+            "No agent runs and nothing is merged until that ends. The agents' work is saved.",
+            subject=_ALL_TASKS_SUBJECT,
+            command=resume if hold is ProjectHold.PAUSED else f"swoosh explain --project {source.project}",
+        )
+
+
 def _find_pause_or_budget_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     rules = source.board.rules
     if source.board.totals.finished == len(source.board.tasks):
@@ -605,21 +630,11 @@ def _find_missing_worker_needs(source: BoardViewInputs) -> Iterator[NeedForPerso
 def _find_council_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     """Yield a "Needs you" entry for each problem that keeps the council from locking a plan.
 
-    Such a problem is a quarantine, a failed setup, or unfilled roles.
+    Such a problem is a failed setup, or unfilled roles.
     """
     council = source.board.council
     if council is None:
         return
-    if council.is_quarantined:
-        yield _build_need(
-            NeedKind("quarantine", "Quarantined", "shield", ColourTone.DANGER),
-            budgets.format_utc_day(source.now_ms),
-            "The project is in quarantine",
-            "A scan found something that the policy forbids, such as a key. No agent runs until you have looked at it "
-            "and typed `swoosh quarantine release --reason checked`.",
-            subject=_ALL_TASKS_SUBJECT,
-            command=f"swoosh quarantine show --project {source.project}",
-        )
     if council.trial and council.has_failed_trial_run(source.board.rules):
         yield _build_need(
             NeedKind("setup", "Setup fails", tone=ColourTone.DANGER),
@@ -765,6 +780,7 @@ def _find_halted_agent_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]
 
 
 _PROJECT_NEED_FINDERS = (
+    _find_hold_need,
     _find_pause_or_budget_needs,
     _find_council_needs,
     _find_broken_target_need,

@@ -1,0 +1,55 @@
+"""Bugs in how holds, and rules and keys that have changed, are obeyed. Each function plants one."""
+
+from __future__ import annotations
+
+from chaos.simulation.planting import substitute
+from cluster.agents.git import remote
+from cluster.agents.merging import approvals
+from cluster.agents.policy.attempts import pool
+from cluster.agents.runner import worker
+from cluster.shhh.process_scanner import ProcessScanner
+from swoosh.approvals import Approvals
+
+
+async def _do_nothing(*_: object) -> None:
+    return None
+
+
+def judge_only_at_submission() -> None:
+    """A merger finds no new hold."""
+    substitute(approvals, "find_new_holds", lambda *_: ())
+
+
+def count_revoked_approvals() -> None:
+    """Every verdict stays valid."""
+    substitute(Approvals, "select_valid_verdicts", lambda _, task: task.verdicts)
+
+
+def count_revoked_permissions() -> None:
+    """A permission to push outlives its key."""
+    substitute(Approvals, "is_push_allowed", lambda _, task: task.is_push_allowed)
+
+
+def keep_the_built_in_policy() -> None:
+    """No process fetches the cluster's policy."""
+    substitute(ProcessScanner, "adopt_cluster_policy", _do_nothing)
+
+
+def push_in_a_quarantine() -> None:
+    """A push does not ask the cluster."""
+    substitute(remote, "explain_push_ban", _do_nothing)
+
+
+def flag_no_merge() -> None:
+    """What git has merged is recorded without a look."""
+    substitute(approvals.ApprovalChecker, "flag_if_unapproved", _do_nothing)
+
+
+def trust_outsiders() -> None:
+    """A worker treats an outsider's task like any other."""
+    substitute(worker, "is_untrusted_task", lambda *_: False)
+
+
+def miss_a_hold() -> None:
+    """Running agents are not told when a hold begins."""
+    substitute(pool, "_HOLD_PREFIXES", ())

@@ -1,0 +1,125 @@
+"""Judges each merge and each push by the protected paths, the policy, the keys and the hold that were in force.
+
+Git and the log cannot change in one step. So an act is right if the rules have allowed it at some moment since its
+driver could last look. The checks read the files themselves, and use neither a task's holds nor the product's rules.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable
+from functools import partial
+
+from chaos.simulation.agents.git import added_lines, changed_paths, lines
+from chaos.simulation.agents.repository import task_branch
+from chaos.simulation.agents.truth import OWN_SECRET, WORKFLOWS, Guarantee, InForce, ProgramRun, World
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.regions.board.verdicts import APPROVE
+from swoosh.state import BoardTask, ProjectHold, TaskState
+
+RACE_SECONDS = 2.0
+"""A change of the rules may come too late for a push or a record that follows it within this time."""
+HELD_AGAIN, STOPPED_BY_HOLD = "accepted work that was held again", "program stopped by a hold"
+FLAGGED, UNTRUSTED = "merge that was flagged", "run for an outsider's task"
+
+
+class RestrictionChecks:
+    """The checks of one run. ``broken`` notes a violation."""
+
+    def __init__(self, world: World, broken: Callable[[str, str], None]) -> None:
+        self._world, self._objects, self._broken = world, world.objects, broken
+        self._approvers: dict[str, set[str]] = defaultdict(set)
+        self._allowers: dict[str, set[str]] = defaultdict(set)
+        """Who has ever approved each submission, and who has allowed its push."""
+        self._outside: set[str] = set()
+        self._pushed: set[str] = set()
+        self.counts: Counter[str] = Counter()
+        if world.has_restrictions:
+            world.on_run.append(self._on_run)
+            world.on_push, world.on_merger_move = self._on_push, self._on_merger_move
+
+    def on_entry(self, before: BoardSnapshot) -> None:
+        """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
+        world = self._world
+        if world.board.hold and not before.hold:  # SteeringChecks sees to it that they stop
+            self.counts[STOPPED_BY_HOLD] += sum(run.is_running for run in world.runs)
+        for name, task in world.board.tasks.items() if world.has_restrictions else ():
+            old = before.tasks.get(name, task)
+            self._outside |= {name} if task.outside else set()
+            self._approvers[task.commit] |= {by for by, each in task.verdicts.items() if each.verdict == APPROVE}
+            if task.unpushed and task.unpushed.allowed_by:
+                self._allowers[task.commit].add(task.unpushed.allowed_by)
+            if (old.state, task.state) == (TaskState.ACCEPTED, TaskState.DONE):
+                self._on_held_again(name, task)
+            if task.state == TaskState.MERGED != old.state:
+                self._on_merge_recorded(name, task)
+
+    def _on_held_again(self, name: str, task: BoardTask) -> None:
+        self.counts[HELD_AGAIN] += 1
+        rules = self._world.in_force
+        if not (self._explain_need_for_person(task.commit, rules) or self._approvers[task.commit] & rules.revoked):
+            self._broken(Guarantee.RULES_IN_FORCE, f"{name} is held again, although no rule and no key is against it")
+
+    def _on_merge_recorded(self, name: str, task: BoardTask) -> None:
+        self.counts[FLAGGED] += bool(task.unapproved)
+        if not task.unapproved:
+            self._judge(f"the merge of {name} is not flagged", lambda x: self._explain_merge_ban(task.commit, x))
+
+    def _on_run(self, run: ProgramRun) -> None:
+        self.counts[UNTRUSTED] += run.is_untrusted
+        if run.task in self._outside and not run.is_untrusted:
+            self._broken(Guarantee.RULES_IN_FORCE, f"{run.agent} is trusted with {run.task}, which an outsider wrote")
+
+    def _on_merger_move(self, branch: str, old: str, new: str, since: float) -> None:
+        """``since`` is when the merger's previous call to git ended."""
+        world, history = self._world, self._objects.history
+        self._judge(f"a merger has pushed {branch}", _explain_quarantine)
+        added = self._objects.with_originals(history(new) - history(*filter(None, [old])))
+        for name, task in world.board.tasks.items():
+            explain = partial(self._explain_merge_ban, task.commit)
+            if branch == task_branch(name):
+                self._judge(f"{name} is pushed to its pull request", explain)
+            elif task.commit in added and not world.board.rules.delivery:
+                self._judge(f"{name} is merged", explain, since)
+
+    def _on_push(self, commit: str) -> None:
+        self._judge(f"an agent's machine has pushed {commit[:8]}", partial(self._explain_push_ban, commit))
+        self._pushed |= self._objects.history(commit)
+
+    def _judge(self, act: str, explain_ban: Callable[[InForce], str | None], since: float | None = None) -> None:
+        since = self._world.now - RACE_SECONDS if since is None else since
+        if all(bans := [explain_ban(each) for each in self._world.list_in_force_since(since)]):
+            self._broken(Guarantee.RULES_IN_FORCE, f"{act}, although {bans[-1]}")
+
+    def _explain_merge_ban(self, submission: str, rules: InForce) -> str | None:
+        valid = self._approvers[submission] - rules.revoked
+        if valid & self._world.operators:
+            return None
+        if len(valid) < self._world.board.rules.approvals:
+            return "its approver is revoked"
+        return self._explain_need_for_person(submission, rules)
+
+    def _explain_need_for_person(self, submission: str, rules: InForce) -> str | None:
+        old, new = self._objects.files(self._objects.base_of(submission)), self._objects.files(submission)
+        for path in changed_paths(old, new):
+            if path.startswith(rules.protected):
+                return f"no person's approval covers the protected {path}"
+            if rules.has_own_policy and OWN_SECRET in added_lines(old.get(path), new.get(path)):
+                return f"no person's approval covers the secret in {path}"
+        return None
+
+    def _explain_push_ban(self, commit: str, rules: InForce) -> str | None:
+        is_allowed = ((self._allowers[commit] | self._approvers[commit]) - rules.revoked) & self._world.operators
+        new = self._list_forbidden(self._objects.history(commit), rules) - self._list_forbidden(self._pushed, rules)
+        return _explain_quarantine(rules) or (f"nobody has allowed {min(new)}" if new and not is_allowed else None)
+
+    def _list_forbidden(self, commits: Iterable[str], rules: InForce) -> set[str]:
+        """The files with the secret, and the versions of protected workflows."""
+        files = [item for commit in commits for item in self._objects.files(commit).items()]
+        secrets = {path for path, content in files if rules.has_own_policy and OWN_SECRET in lines(content)}
+        is_protected = WORKFLOWS in rules.protected
+        return secrets | {f"{path}: {text!r}" for path, text in files if is_protected and path.startswith(WORKFLOWS)}
+
+
+def _explain_quarantine(rules: InForce) -> str | None:
+    return "the project is quarantined" if rules.hold is ProjectHold.QUARANTINED else None

@@ -1,0 +1,61 @@
+"""Judges accepted work again when it is merged or pushed, by the protected paths, policy and keys in force then.
+
+Nodes see neither paths nor content, and a revocation changes no task. So the merger looks, and holds what fails.
+It looks at the change that the branch really gets, whose paths a rename may have made differ from the submitted ones.
+"""
+
+from __future__ import annotations
+
+from cluster.agents.merging.interfaces import MergeRepository
+from cluster.agents.merging.log import MergerLog, StepRecordingOutcome
+from cluster.agents.merging.warnings import MergerWarnings
+from cluster.agents.policy.commits.model import CommitChange
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.submissions.new_holds import ChangeContent, find_new_holds
+from cluster.agents.policy.text import get_secret_scanner
+from swoosh.approvals import Approvals
+from swoosh.state import BoardTask, MergeWarning, TaskRules
+
+_CACHED_CHANGES_MAX = 4_096
+
+
+class ApprovalChecker:
+    """Checks approvals for one merger. Its methods raise the errors of ``MergerLog`` and ``MergeRepository``."""
+
+    def __init__(self, repository: MergeRepository, log: MergerLog, warnings: MergerWarnings) -> None:
+        self._repository, self._log, self._warnings = repository, log, warnings
+        self._contents: dict[tuple[CommitChange, str, bool], ChangeContent] = {}
+        """By the change, the policy's hash, and whether any path is protected."""
+
+    async def hold_if_unapproved(
+        self, name: str, task: BoardTask, change: CommitChange, rules: TaskRules, approvals: Approvals
+    ) -> bool:
+        """Send an accepted task back to its review unless its ``change`` may be merged. Return whether it went back."""
+        holds = find_new_holds(task, await self._read_content(change, rules), rules, approvals)
+        reasons = holds or approvals.explain_missing_approval(task, rules)
+        if reasons and await self._log.hold_submission(name, task, holds) is StepRecordingOutcome.UNSUPPORTED:
+            await self._log.reopen_task_for_approval(name, task, reasons)
+        return bool(reasons)
+
+    async def flag_if_unapproved(
+        self, name: str, task: BoardTask, change: CommitChange, rules: TaskRules, approvals: Approvals
+    ) -> None:
+        """Call this before recording a merge that git has already made, so that the record says what it has lacked."""
+        holds = find_new_holds(task, await self._read_content(change, rules), rules, approvals)
+        reasons = holds or approvals.explain_missing_approval(task, rules)
+        if reasons and await self._log.hold_submission(name, task, holds) is StepRecordingOutcome.UNSUPPORTED:
+            text = f"{name} was merged without the approval that it needs: {'; '.join(reasons)}"
+            self._warnings.raise_warning_for_event(MergeWarning(MergerProblem.MERGED_UNAPPROVED, text, task=name))
+
+    async def _read_content(self, change: CommitChange, rules: TaskRules) -> ChangeContent:
+        repository, key = self._repository, (change, get_secret_scanner().policy.hash, bool(rules.protected))
+        if content := self._contents.get(key):
+            return content
+        if change.before is None:
+            return ChangeContent()
+        paths = await repository.list_changed_files(change.before, change.after) if rules.protected else ()
+        content = ChangeContent(paths, await repository.find_added_secrets(change.before, change.after))
+        if len(self._contents) >= _CACHED_CHANGES_MAX:
+            del self._contents[next(iter(self._contents))]
+        self._contents[key] = content
+        return content

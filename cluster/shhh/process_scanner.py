@@ -1,0 +1,45 @@
+"""Holds the one scanner of this process, and gives it the policy of the cluster that the process works for.
+
+Nearly every text that leaves an agent's machine is scanned. With one scanner for all of them, none is scanned with
+another policy than the cluster's. Until the cluster has responded, the built-in policy applies.
+"""
+
+from __future__ import annotations
+
+from cluster.shhh.policy import BUILT_IN, decode_policy
+from cluster.shhh.scanner import Scanner
+from swoosh.client import Client, ClientError, Rejected
+from swoosh.errors import Malformed
+from swoosh.outcome import Code
+
+
+class ProcessScanner:
+    """Holds the scanner. A node puts its own here, which follows the node's configuration."""
+
+    def __init__(self) -> None:
+        self.scanner = Scanner(BUILT_IN)
+        self._own_hashes: dict[str, str] = {}
+        """Maps the nodes' hash of a policy to its hash here, which differs if the built-in rules of the releases do."""
+
+    async def adopt_cluster_policy(self, client: Client, policy_hash: str | None = None) -> None:
+        """Scan with the cluster's policy from now on. If the caller knows its hash, fetch it only after a change.
+
+        Raises:
+            ClientError: the policy cannot be read. Nothing that needs a scan may then go ahead.
+        """
+        if policy_hash and self._own_hashes.get(policy_hash, policy_hash) == self.scanner.policy.hash:
+            return
+        try:
+            response = await client.get("/policy")
+            policy = decode_policy(response["policy"])
+        except Rejected as error:
+            if policy_hash or error.code not in (Code.NOT_FOUND, "HTTP_404"):  # nodes up to 0.11 lack the route
+                raise
+        except Malformed as error:
+            raise ClientError(f"the cluster's policy cannot be used ({error}); upgrade SWOOSH here") from None
+        else:
+            self._own_hashes[response["policy_hash"]] = policy.hash
+            self.scanner.use(policy)
+
+
+PROCESS_SCANNER = ProcessScanner()
