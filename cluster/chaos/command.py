@@ -1,6 +1,6 @@
 """Implements ``swoosh chaos``.
 
-It uses only the endpoints on its command line, so it never tests a real cluster by accident.
+It uses only the directory or the endpoints on its command line, so it never tests a real cluster by accident.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ import click
 from cluster.agents.local.throwaway import remove_abandoned_folders
 from cluster.chaos import remote, report
 from cluster.chaos.command_faults import CommandFaultInjector, FaultCommands, read_fault_commands
+from cluster.chaos.directories import BalancedCluster, list_platform_faults
 from cluster.chaos.faults import ProgressPrinter, RunAborted
 from cluster.chaos.interference import require_long_retention_and_stable_members
 from cluster.chaos.leftovers import (
@@ -40,10 +41,14 @@ from cluster.chaos.result import ChaosResult, RunVerdict
 from cluster.chaos.throwaway import start_throwaway_cluster
 from cluster.cli import known_clusters
 from cluster.cli.connection import parse_endpoint
+from cluster.cli.expected_cluster import ExpectedCluster
 from cluster.cli.messages import exit_with_error, print_message
-from cluster.cli.options import EXISTING_FILE, read_user_file
+from cluster.cli.options import EXISTING_FILE, EXISTING_FOLDER, read_user_file
 from cluster.cli.output import output_option, print_json
 from cluster.cli.questions import is_user_present
+from cluster.config import Misconfigured
+from cluster.directory.opening import open_platform_directory
+from cluster.directory.platform_directory import PlatformDirectory
 from cluster.runtime.paths import exists
 from cluster.runtime.process import catch_stop_signals
 from swoosh.client import Client, ClientError, Key, Rejected
@@ -63,6 +68,23 @@ class _TargetCluster:
     endpoints: list[str]
     key: Key
     token: ReadCredential
+    directory: PlatformDirectory | None = None
+
+    @classmethod
+    def from_directory(cls, path: Path, key: Key | None, token: str | None) -> _TargetCluster:
+        """Find the cluster of a directory. End the command if another one answers in its place."""
+        directory = open_platform_directory(path)
+        expected, key = ExpectedCluster(directory.cluster_id, str(path)), key or directory.load_admin_key()
+        endpoints = [expected.choose_address(directory.summary.addresses or [directory.endpoint])]
+        expected.exit_if_another_answers(endpoints, RunVerdict.INVALID)
+        return cls(endpoints, key, prefer_given_token(token, key), directory)
+
+    def find_id_in_leftovers(self) -> str | None:
+        """Return the cluster's id if an earlier run has left something in it."""
+        if self.directory is None:
+            return find_cluster_id_in_leftovers(self.endpoints)
+        own = self.directory.cluster_id
+        return own if any(left.cluster_id == own for left in list_unrepaired_leftovers()) else None
 
     async def undo_leftover_changes(self, record: ChaosLeftoversFile) -> None:
         await remote.undo_faults_and_close_projects(
@@ -74,11 +96,17 @@ class _TargetCluster:
 @click.option(
     "--plan", "plan_file", type=EXISTING_FILE, help="A YAML file that lists faults. Default: some for the leader."
 )
+@click.option(
+    "--cluster",
+    "directory",
+    type=EXISTING_FOLDER,
+    help="Your cluster's directory, which gives its address, key and faults.",
+)
 @click.option("--endpoint", "endpoints", multiple=True, help="Base URL of a node of your cluster; repeat it for each.")
 @click.option(
-    "--commands", type=EXISTING_FILE, help="With --endpoint: a TOML file with commands that cause and undo faults."
+    "--commands", type=EXISTING_FILE, help="A TOML file with commands that cause and undo faults in your cluster."
 )
-@click.option("--key", type=EXISTING_FILE, help="With --endpoint: an operator's key (Ed25519, PKCS #8 PEM).")
+@click.option("--key", type=EXISTING_FILE, help="An operator's key for your cluster (Ed25519, PKCS #8 PEM).")
 @click.option(
     "--token-file",
     type=EXISTING_FILE,
@@ -96,6 +124,7 @@ class _TargetCluster:
 @output_option
 def chaos(
     plan_file: Path | None,
+    directory: Path | None,
     endpoints: tuple[str, ...],
     commands: Path | None,
     key: Path | None,
@@ -108,14 +137,16 @@ def chaos(
 ) -> None:
     """Kill and partition nodes under load, and check that nothing is lost.
 
-    Without --endpoint, it makes a throwaway cluster on this machine. With it, it tests your own; see docs/chaos.md.
+    It makes a throwaway cluster on this machine, unless --cluster or --endpoint names your own; see docs/chaos.md.
 
     The exit code is 0 if all guarantees held, 1 if one was violated, and 3 if the run is inconclusive or cannot start.
     """
+    if directory and endpoints:
+        raise click.UsageError("--cluster has the address, so leave out --endpoint")
     if endpoints and not (key and (commands or repair)):
         raise click.UsageError("--endpoint needs --key and --commands; see docs/chaos.md")
-    if not endpoints and (commands or key or token_file):
-        raise click.UsageError("name each node of your cluster with --endpoint; SWOOSH_ENDPOINTS is not read here")
+    if not (directory or endpoints) and (commands or key or token_file):
+        raise click.UsageError("give --cluster, or name each node with --endpoint; SWOOSH_ENDPOINTS is not read here")
     name = f"chaos-{datetime.now(UTC):%Y%m%d-%H%M%S}"
     page, chosen = page or Path(f"{name}.html"), random.randrange(10**6) if seed is None else seed
     again = shlex.join(["swoosh", *sys.argv[1:], *(["--seed", str(chosen)] if seed is None else [])])
@@ -124,6 +155,8 @@ def chaos(
         urls = [parse_endpoint(part) for text in endpoints for part in text.replace(",", " ").split()]
         signer = Key.load(key) if key else None
         target = _TargetCluster([*dict.fromkeys(urls)], signer, prefer_given_token(token, signer)) if signer else None
+        if directory:
+            target = _TargetCluster.from_directory(directory, signer, token if token_file else None)
         has_repaired = asyncio.run(_clean_up_earlier_runs(target))
         if others := _describe_leftovers_in_other_clusters():
             print_message(others)
@@ -132,7 +165,7 @@ def chaos(
         if repair:
             print_message("Nothing is left to undo here." if others else "Nothing is left to undo.")
             return
-        scripts = read_fault_commands(commands) if commands else {}
+        scripts = _load_fault_commands(commands, target)
         experiment = ChaosExperiment(
             _load_and_check_plan(plan_file, scripts or LOCAL_FAULTS), chosen, f"{name}-{uuid.uuid4().hex[:4]}-", again
         )
@@ -142,14 +175,20 @@ def chaos(
             if target:
                 cluster = asyncio.run(_connect_to_cluster(target, remote.SETTLE_SECONDS if has_repaired else 0))
                 asyncio.run(require_long_retention_and_stable_members(cluster, experiment.plan))
-                _ask_user_to_confirm_faults(cluster, experiment, scripts, yes)
+                _ask_user_to_confirm_faults(target, cluster, experiment, scripts, yes)
                 result = asyncio.run(_run_on_operator_cluster(experiment, target, cluster, scripts))
             else:
                 result = asyncio.run(_run_on_throwaway_cluster(experiment))
-    except (RunAborted, InvalidChaosPlan, ExpectationFailed, ClientError, OSError, ValueError) as error:
+    except (RunAborted, InvalidChaosPlan, ExpectationFailed, ClientError, Misconfigured, OSError, ValueError) as error:
         exit_with_error(str(error), RunVerdict.INVALID)
     _report_result(result, page, output)
     raise click.exceptions.Exit(result.ending)
+
+
+def _load_fault_commands(file: Path | None, target: _TargetCluster | None) -> dict[FaultKind, FaultCommands]:
+    if file:
+        return read_fault_commands(file)
+    return asyncio.run(list_platform_faults(target.directory)) if target and target.directory else {}
 
 
 def _load_and_check_plan(file: Path | None, possible: Collection[FaultKind]) -> Plan:
@@ -170,7 +209,7 @@ async def _clean_up_earlier_runs(target: _TargetCluster | None) -> bool:
     """
     if remove_abandoned_folders(get_leftovers_folder()):
         print_message("Removed the throwaway cluster of a run that was killed.")
-    if target is None or not (cluster_id := find_cluster_id_in_leftovers(target.endpoints)):
+    if target is None or not (cluster_id := target.find_id_in_leftovers()):
         return False
     with closing(ChaosLeftoversFile(cluster_id, target.endpoints)) as record:
         print_message("Repairing what an earlier run has left.")
@@ -192,7 +231,8 @@ def _describe_leftovers_in_other_clusters() -> str:
 
 
 async def _connect_to_cluster(target: _TargetCluster, seconds: float) -> ObservedCluster:
-    cluster = await remote.discover_cluster(target.endpoints, target.token, seconds)
+    known = BalancedCluster(target.directory, target.endpoints[0], target.token) if target.directory else None
+    cluster = await remote.discover_cluster(target.endpoints, target.token, seconds, known)
     async with Client(target.endpoints, token=target.token) as client:
         try:
             await client.state()
@@ -202,9 +242,14 @@ async def _connect_to_cluster(target: _TargetCluster, seconds: float) -> Observe
 
 
 def _ask_user_to_confirm_faults(
-    cluster: ObservedCluster, experiment: ChaosExperiment, scripts: Mapping[FaultKind, FaultCommands], yes: bool
+    target: _TargetCluster,
+    cluster: ObservedCluster,
+    experiment: ChaosExperiment,
+    scripts: Mapping[FaultKind, FaultCommands],
+    yes: bool,
 ) -> None:
-    print_message(f"This causes real faults in the cluster {cluster.cluster_id} ({', '.join(cluster.nodes)}):")
+    name = f" of {target.directory.path}" if target.directory else ""
+    print_message(f"This causes real faults in the cluster {cluster.cluster_id}{name} ({', '.join(cluster.nodes)}):")
     for step in experiment.plan.steps:
         times = f", {step.times} times" if step.times > 1 else ""
         outage = " (an OUTAGE for all callers)" if step.to in (FaultTarget.ALL, FaultTarget.MAJORITY) else ""

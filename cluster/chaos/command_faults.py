@@ -13,7 +13,6 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path
 from typing import Annotated
-from urllib.parse import urlsplit
 
 import msgspec
 
@@ -143,7 +142,7 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
                 )
 
     def _build_node_shell_command(self, node: str, script: str, seconds: float) -> NodeShellCommand:
-        hosts = {name: str(urlsplit(url).hostname) for name, url in self.cluster.nodes.items()}
+        hosts = self.cluster.hosts
         variables = {"CHAOS_NODE": node, "CHAOS_HOST": hosts.pop(node), "CHAOS_OTHER_HOSTS": " ".join(hosts.values())}
         return NodeShellCommand(node, script, os.getcwd(), variables, seconds)
 

@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar, overload
+from urllib.parse import urlsplit
 
 from cluster.chaos.programs import ExpectationFailed
 from cluster.cli.health_survey import ClusterHealthSurvey, HealthReport
@@ -42,6 +43,15 @@ class ObservedCluster:
     def running(self) -> list[str]:
         """Return the ids of the nodes that are expected to respond."""
         return sorted(self.nodes)
+
+    @property
+    def hosts(self) -> dict[str, str]:
+        """Map each node to its host."""
+        return {name: str(urlsplit(url).hostname) for name, url in self.nodes.items()}
+
+    def get_relay_target(self, node: str) -> str | None:
+        """Return the name that a request for ``node`` must carry, unless its URL leads only to that node."""
+        return None
 
     def get_node_exit_code(self, node: str) -> int | None:
         """Return the exit code of a node that is known to have exited by itself, or else None."""

@@ -99,7 +99,9 @@ async def _fetch_converged_records(cluster: ObservedCluster, projects: Sequence[
         answering = (await cluster.fetch_all_status_reports()).reports.keys() & cluster.nodes.keys()
         try:
             dumps: dict[str, NodeDump] = {
-                node: await fetch_node_records(cluster.nodes[node], 0, projects, cluster.token)
+                node: await fetch_node_records(
+                    cluster.nodes[node], 0, projects, cluster.token, node=cluster.get_relay_target(node)
+                )
                 for node in sorted(answering)
             }
             if not dumps:

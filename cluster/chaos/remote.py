@@ -20,15 +20,19 @@ from swoosh.client.tokens import (
 ANSWER_SECONDS, CLOSE_SECONDS, SETTLE_SECONDS = 5.0, 90.0, 60.0
 
 
-async def discover_cluster(endpoints: list[str], token: ReadCredential, seconds: float = 0.0) -> ObservedCluster:
-    """Return the cluster whose nodes are at ``endpoints``. Wait up to ``seconds`` for the nodes to be ready.
+async def discover_cluster(
+    endpoints: list[str], token: ReadCredential, seconds: float = 0.0, known: ObservedCluster | None = None
+) -> ObservedCluster:
+    """Return the ``known`` cluster, or else that whose nodes are at ``endpoints``, once its nodes are ready.
 
     Raises:
-        RunAborted: The endpoints are not all the nodes of one cluster, or a node is not ready.
+        RunAborted: These are not all the nodes of one cluster, or a node is not ready within ``seconds``.
     """
     deadline = time.monotonic() + seconds
     while True:
         try:
+            if known:
+                return await _require_known_and_ready_nodes(known)
             return build_cluster_from_surveys(
                 {url: await fetch_health_of_endpoints([url], ANSWER_SECONDS) for url in endpoints}, token
             )
@@ -36,6 +40,14 @@ async def discover_cluster(endpoints: list[str], token: ReadCredential, seconds:
             if time.monotonic() >= deadline:
                 raise
         await asyncio.sleep(1)
+
+
+async def _require_known_and_ready_nodes(cluster: ObservedCluster) -> ObservedCluster:
+    found = await cluster.fetch_all_status_reports(within=ANSWER_SECONDS)
+    if unknown := sorted(found.member_ids - cluster.nodes.keys()):
+        raise RunAborted(f"the directory lacks {', '.join(unknown)}; use your newest copy of it")
+    build_cluster_from_surveys({cluster.endpoints[0]: found}, cluster.token)
+    return cluster
 
 
 def build_cluster_from_surveys(answers: Mapping[str, ClusterHealthSurvey], token: ReadCredential) -> ObservedCluster:
@@ -52,7 +64,9 @@ def build_cluster_from_surveys(answers: Mapping[str, ClusterHealthSurvey], token
         raise RunAborted("these endpoints belong to different clusters")
     members = {peer["id"] for report in reports for peer in report["consensus"]["peers"]} | urls.keys()
     if members != urls.keys() or len(urls) < len(answers):
-        raise RunAborted(f"give one --endpoint for each of {', '.join(sorted(members))}, and not the load balancer")
+        raise RunAborted(
+            f"give one --endpoint for each of {', '.join(sorted(members))}, and not the load balancer; or use --cluster"
+        )
     if len(members) == 1:
         raise RunAborted("this cluster has one node, so every fault would be an outage; test one of three or five")
     if unready := [report["node"] for report in reports if report["missing"]]:

@@ -21,7 +21,9 @@ from cluster.chaos.checker.history import Attempt, ProposalResponseKind, Read
 from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import Plan
+from cluster.cli.member_transport import direct_to_node
 from swoosh.client import Accepted, Client, ClientError, Key, Outcome, Policy, Refused, Unknown
+from swoosh.client.transport import HttpTransport
 from swoosh.outcome import Code
 from swoosh.proposal import inputs_hash
 from swoosh.state import EMPTY_PROJECT_STATE_HASH
@@ -103,10 +105,12 @@ class TrafficCaller:
         One signs with the operator's ``key`` and may contact all nodes. The other only reads, and contacts only the
         caller's home node.
         """
-        mine, others = cluster.nodes[self._home], [url for node, url in cluster.nodes.items() if node != self._home]
+        mine = cluster.nodes[self._home]
+        others = [url for url in cluster.endpoints if url != mine]
+        transport = direct_to_node(HttpTransport(), cluster.get_relay_target(self._home))
         client = partial(Client, cluster_id=cluster.cluster_id, token=cluster.token, policy=patience)
         self._client = await stack.enter_async_context(client([mine, *others], key=key))
-        self._reader = await stack.enter_async_context(client([mine]))
+        self._reader = await stack.enter_async_context(client([mine], transport=transport))
 
     async def run(self, until: asyncio.Event, pause: float) -> None:
         """Perform random proposals and reads one after another, with ``pause`` seconds between them, until the

@@ -32,7 +32,7 @@ class ExpectedCluster:
             print_message(f"{self.cluster_id} does not answer at {addresses[0]}, so this uses {chosen}.")
         return chosen
 
-    def exit_if_another_answers(self, endpoints: Sequence[str]) -> None:
+    def exit_if_another_answers(self, endpoints: Sequence[str], code: int = 1) -> None:
         """End the command if ``endpoints`` lead to another cluster, and not to this one."""
         others = {}
         for endpoint in endpoints:
@@ -44,7 +44,8 @@ class ExpectedCluster:
             exit_with_error(
                 f"{self.source} belongs to {self.cluster_id}, but {' and '.join(others.values())}, so nothing was "
                 "done. Check the address. If the cluster was restored, use the directory with which that was done, "
-                "and apply it. To reach the other cluster, give only --endpoint and --key"
+                "and apply it. To reach the other cluster, give only --endpoint and --key",
+                code,
             )
 
 

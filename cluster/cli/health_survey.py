@@ -345,17 +345,36 @@ async def add_remaining_members(
     if len(missing) <= len(found.silent):
         return found
     entry = max(found.reports, key=lambda node: bool(found.reports[node]["consensus"]["quorum"]))
-    endpoint, cluster_id, clock = found.endpoints[entry], found.reports[entry]["cluster_id"], SystemClock()
-    timeout = min(timeout, RELAY_TIMEOUT_SECONDS)
+    endpoint, cluster_id = found.endpoints[entry], found.reports[entry]["cluster_id"]
+    more = await fetch_health_through_endpoint(
+        endpoint, missing, cluster_id, min(timeout, RELAY_TIMEOUT_SECONDS), token, project
+    )
+    reports = dict(sorted((found.reports | more.reports).items()))
+    endpoints = dict.fromkeys(reports, endpoint) | found.endpoints
+    return replace(found, reports=reports, silent=found.silent | more.silent, unasked=more.unasked, endpoints=endpoints)
+
+
+async def fetch_health_through_endpoint(
+    endpoint: str,
+    nodes: Sequence[str],
+    cluster_id: str,
+    timeout: float,
+    token: ReadCredential,
+    project: str,
+    *,
+    attempts: int = RELAY_ATTEMPTS,
+) -> ClusterHealthSurvey:
+    """Request the health report of each of ``nodes`` at an address that leads to any. Leave out former members."""
+    clock = SystemClock()
     retry_until = clock.monotonic() + timeout / 2
 
-    async def ask(node: str, attempts: int = RELAY_ATTEMPTS) -> HealthReport | ClientError:
+    async def ask(node: str, attempts: int = attempts) -> HealthReport | ClientError:
         answer = await _get_once_or_error(endpoint, timeout, "/health", token, node, project=project)
         is_last = isinstance(answer, dict) or attempts == 1 or clock.monotonic() >= retry_until
         return answer if is_last else await ask(node, attempts - 1)
 
-    reports, silent, unasked = dict(found.reports), dict(found.silent), {}
-    for node, answer in zip(missing, await asyncio.gather(*map(ask, missing)), strict=True):
+    reports, silent, unasked = {}, {}, {}
+    for node, answer in zip(nodes, await asyncio.gather(*map(ask, nodes)), strict=True):
         if isinstance(answer, Rejected) and answer.code == Code.NOT_IMPLEMENTED:
             unasked[node] = f"{node} was not asked: {'; '.join(answer.reasons)}."
         elif isinstance(answer, ClientError):
@@ -364,8 +383,7 @@ async def add_remaining_members(
             silent[node] = describe_other_cluster(answer["cluster_id"], cluster_id)
         elif not answer.get("removed"):
             reports[node] = answer
-    endpoints = dict.fromkeys(sorted(reports), endpoint) | found.endpoints
-    return replace(found, reports=dict(sorted(reports.items())), silent=silent, unasked=unasked, endpoints=endpoints)
+    return ClusterHealthSurvey(reports, silent, endpoints=dict.fromkeys(reports, endpoint), unasked=unasked)
 
 
 def build_survey_if_nodes_stopped(connection: CommandConnection) -> ClusterHealthSurvey | None:

@@ -39,7 +39,7 @@ _UNOPENED_FILE_KEYS = (
 """Lists the keys that name a file which a node reads, but not while it loads its configuration."""
 _RESERVED_NAMES = (
     *(CONFIG_FOLDER, HELPER_FOLDER, BACKUP_FOLDER, GENERATED_FOLDER, PREVIOUS_FOLDER, APPLY_FILE),
-    *("keys", "restore", "swoosh"),
+    *("keys", "restore", "swoosh", "applied-to"),
 )
 """No node may have the name of another folder or service."""
 _PORTABLE_NAME_PATTERN = re.compile(r"[\w.-]+", re.ASCII)

@@ -78,7 +78,7 @@ def begin_conversion(
     own = [each.vault.read_age_public_key() for each in configs]
     listed = list_other_recipients(old.path / nodes[0].name / RECIPIENTS_FILE_NAME, own[0])
     offline = [each for each in listed if each not in own]
-    deployment = NewDeployment(old.path.absolute(), nodes, image, is_converted=True)
+    deployment = NewDeployment(old.path.absolute(), old.cluster_id, nodes, image, is_converted=True)
     text, shared = _collect_shared_files(old.get_config_path(nodes[0].name), configs[0], [*own, *offline])
     if proxies := platform.list_trusted_proxies(deployment):
         text = _set_key(
@@ -155,7 +155,9 @@ def find_differences(directory: PlatformDirectory, node: str, running: SettingsR
     """Say for each setting how what ``node`` will get differs from what it is ``running`` with."""
     settings = directory.load_node_config(node)
     planned, files = build_settings_report(settings), map_keys_to_files(directory.config_path, settings)
-    deployment = NewDeployment(directory.path.absolute(), directory.nodes, None, is_converted=True)
+    deployment = NewDeployment(
+        directory.path.absolute(), directory.cluster_id, directory.nodes, None, is_converted=True
+    )
     proxies = set(directory.platform.list_trusted_proxies(deployment))
 
     def is_equal(key: str, before: Any, after: Any) -> bool:

@@ -88,7 +88,8 @@ def create_for_platform(path: Path, plan: PlatformPlan, clock: Clock, entropy: E
     genesis = build_genesis(node_keys, identities, plan.options, packaged_chart(), clock, entropy)
     rows = tuple(build_node_row(node, SHARED_CONFIG_FILE) for node in nodes)
     summary = ClusterSummary(genesis_document.cluster_id(genesis), rows, platform=plan.platform)
-    directory, deployment = PlatformDirectory(path, summary), NewDeployment(path.absolute(), nodes, plan.image)
+    directory = PlatformDirectory(path, summary)
+    deployment = NewDeployment(path.absolute(), summary.cluster_id, nodes, plan.image)
     text = render_shared_config_file(
         cluster_id=summary.cluster_id,
         http=derive_listen_address(nodes[0].http),

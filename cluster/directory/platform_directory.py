@@ -1,6 +1,7 @@
 """Reads and changes a directory whose nodes share one configuration, which a platform brings to them.
 
     cluster.json revisions.json          the nodes and the one address; what was prepared here
+    applied-to                           where `apply` has deployed it, except under systemd
     ca.crt ca.key offline.key keys/      never leave the workstation
     recipients.txt                       who may decrypt the secrets, besides the nodes
     config/                              what every node gets: swoosh.toml, and the files that it names

@@ -85,7 +85,7 @@ def prepare_directory(directory: PlatformDirectory, clock: Clock) -> Preparation
     _record_endpoints(directory, endpoint)
     folders = [each for job in (helper, backup) for each in sorted(job.folder.iterdir()) if is_dir(each)]
     left_out = (f"{each} is left out; only the files directly in {each.parent} are applied" for each in folders)
-    return Preparation(cluster, [*checked.warnings, *left_out])
+    return Preparation(cluster, [*checked.warnings, *directory.platform.list_warnings(cluster), *left_out])
 
 
 def _record_endpoints(directory: PlatformDirectory, endpoint: str) -> None:

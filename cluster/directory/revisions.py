@@ -56,7 +56,8 @@ def check_applied_revisions(directory: PlatformDirectory, applied: Iterable[str]
         if parts and not directory.cluster_id.startswith(parts["cluster"]):
             cause = (
                 f"the platform runs the cluster {parts['cluster']}…, but {path} describes {directory.cluster_id}. "
-                "That is another cluster, or it was restored after this copy was made"
+                f"That is another cluster, and this one needs a place of its own in {directory.settings_path}; "
+                "or it was restored after this copy was made"
             )
         else:
             cause = (

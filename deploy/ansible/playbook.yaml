@@ -28,12 +28,39 @@
     - ansible.builtin.import_tasks: tasks/remove.yaml
       when: inventory_hostname in groups.finished_machines or 'uninstall' in ansible_run_tags
 
-# The helper has no port to probe, and systemd restarts it whenever it exits.
-- name: Check the helper
+- name: Check the result
   hosts: finished_machines
   become: true
   gather_facts: false
   tasks:
+    - name: Check that the nodes answer through the load balancer; if they do not, see journalctl -u swoosh-balancer
+      vars:
+        condition: reaches-{{ 'any' if lookup('env', 'ALLOW_OUTAGE') == '1' else 'all' }}
+        arguments: ["{{ condition }}", "127.0.0.1:{{ cluster_port }}", "{{ lookup('env', 'WAIT_SECONDS') or '300' }}", "{{ cluster_id }}"]
+      ansible.builtin.command:
+        argv: "{{ [cluster_release ~ '/bin/python', '-'] + arguments + cluster_addresses }}"
+        stdin: "{{ lookup('file', 'probe.py') }}"
+      changed_when: false
+      when: inventory_hostname in swoosh.balancers
+
+    # systemd moves a dynamic user's folder into /var/lib/private, which it cannot do with a mounted disk.
+    - name: Check that a backup can be written to /var/lib/swoosh-backup
+      ansible.builtin.shell:
+        cmd: |
+          set -e
+          folder=/var/lib/swoosh-backup drop_in=/etc/systemd/system/swoosh-backup.service.d/disk.conf
+          if [ ! -e $drop_in ] && [ ! -L $folder ] && mountpoint -q $folder; then
+            grep -q ^swoosh-backup: /etc/passwd || useradd --system --home-dir $folder --shell /usr/sbin/nologin swoosh-backup
+            printf '%s\n' '[Service]' DynamicUser=no User=swoosh-backup PrivateTmp=yes NoNewPrivileges=yes RestrictSUIDSGID=yes > $drop_in
+            systemctl daemon-reload
+          fi
+          systemd-run --wait --pipe --collect -p User=swoosh-backup -p DynamicUser=$([ -e $drop_in ] && echo no || echo yes) \
+            -p StateDirectory=swoosh-backup -p StateDirectoryMode=0700 sh -s $folder/{{ cluster_id }}
+        stdin: "{{ lookup('file', 'check-folder.sh') }}"
+      changed_when: false
+      when: inventory_hostname in swoosh.backups
+
+    # The helper has no port to probe, and systemd restarts it whenever it exits.
     - name: Check that the helper keeps running; if it does not, remove the cause, and apply again
       ansible.builtin.shell: |
         identify_run() { systemctl show --property InvocationID swoosh-helper; }
@@ -41,6 +68,8 @@
         sleep {{ (lookup('env', 'WAIT_SECONDS') or 300) | int // 30 }}
         systemctl is-active --quiet swoosh-helper && [ "$(identify_run)" = "$before" ] && exit 0
         journalctl --unit swoosh-helper --lines 20 --output cat
+        ! grep -qsx 1 /proc/sys/kernel/apparmor_restrict_unprivileged_userns ||
+          echo 'AppArmor restricts user namespaces here, as on Ubuntu 24.04. For the sandbox, give bwrap a profile that allows them.'
         exit 1
       changed_when: false
       when: inventory_hostname in swoosh.helpers

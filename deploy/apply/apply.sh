@@ -1,27 +1,22 @@
 # Brings a cluster under Compose or Swarm up to date. The script `apply` runs this in the cluster's directory.
 #
+#   --move             apply it to another Docker or `name` than before
 #   WAIT_SECONDS=300   how long a service may take to come back
 #   ALLOW_OUTAGE=1     restart ready nodes although another member is not ready
-set -euf
-. generated/cluster.sh
-. generated/platform.sh
-seconds=${WAIT_SECONDS:-300}
+# shellcheck disable=SC2086 # lists of names are split on purpose
+. generated/common.sh
+. generated/neighbours.sh
 
-fail() { echo "$*" >&2; exit 1; }
-look_up() { for pair in $2; do [ "${pair%%=*}" != "$1" ] || echo "${pair#*=}"; done; }
 is_current() { [ "$(list_containers "$1" | sort -u)" = "running $(look_up "$1" "$digests")" ]; }
 give_up() { explain_failure "$1" >&2; fail "$1 has not come up, so apply stops here. Remove the cause, and apply again."; }
 
-require_network() {
-    docker network inspect "$1" > /dev/null || fail "Create that network, or correct its name in docker.yaml."
-}
-
 probe() { # CONDITION SERVICE SECONDS
     code=0
-    run_python -c "$(cat generated/probe.py)" "$1" "$(look_up "$2" "$members")" "$3" "$cluster_id" $addresses || code=$?
+    run_python -c "$(cat generated/probe.py)" "$1" "$(look_up "$2" "$members swoosh=swoosh:8080")" "$3" "$cluster_id" $addresses || code=$?
     case $code in
         0 | 3) return "$code" ;;
-        4) fail "Another cluster still runs here. If this one replaces it, stop it first, which keeps its data: $uninstall" ;;
+        4) fail "Another cluster still runs here. To run $cluster_id beside it, choose another name, port and subnet in" \
+            "docker.yaml. To replace it, stop it first, which keeps its data: $uninstall" ;;
         *) fail "Cannot run $image to ask the nodes, so apply stops here. Check the image in docker.yaml." ;;
     esac
 }
@@ -38,7 +33,7 @@ update() {
     is_current "$1" || { echo "Updating $1"; deploy "$1"; wait_for "$1"; }
 }
 
-[ $# -eq 0 ] || fail "apply takes no arguments. To reach another machine's Docker, set DOCKER_HOST."
+require_own_place "$*"
 down='' unready='' ready=''
 for node in $nodes; do
     containers=$(list_containers "$node")
@@ -50,7 +45,9 @@ for node in $nodes; do
         *) down="$down $node" ;;
     esac
 done
-prepare_platform
+check_platform
+record_place
+prepare_nodes
 record_revision
 
 # Nodes that do not serve come first, since the others may wait for them.
@@ -70,16 +67,27 @@ for node in $ready; do
     # The load balancer changes after the first node. So even when TLS changes, it always has a node that it can talk to.
     update swoosh
 done
-for service in swoosh helper backup; do update "$service"; done
+update swoosh
+echo "Checking that the nodes answer through the load balancer"
+probe "reaches-$([ "${ALLOW_OUTAGE:-}" = 1 ] && echo any || echo all)" swoosh "$seconds" ||
+    fail "Not every node answers through the load balancer. See \`swoosh status\` and that node's log, and apply again."
 
 for service in $(list_services); do
     [ -n "$(look_up "$service" "$digests")" ] || { echo "Removing $service; its data stays"; remove_service "$service"; }
 done
+
+# Nothing that these two need, such as a machine or a disk, holds up the nodes.
+prepare_helper
+update helper
+prepare_backup
+update backup
 remove_unused_files
+run_beside_backups -c "$(cat generated/check-folder.sh)" sh "/app/data/$cluster_id" ||
+    fail "The nodes are up to date, but no backup can be written to $backups. Give user 10001 room and the right to write there."
 
 # The helper has no port to probe, and Docker restarts it whenever it exits.
 echo "Checking that the helper keeps running"
 before=$(identify_run helper)
 sleep $((seconds / 30))
-is_current helper && [ "$(identify_run helper)" = "$before" ] || give_up helper
+{ is_current helper && [ "$(identify_run helper)" = "$before" ]; } || give_up helper
 echo "Applied."

@@ -1,6 +1,7 @@
-# What apply.sh needs to know about Docker Compose.
+# What the other scripts need to know about Docker Compose.
+# shellcheck disable=SC2086 # lists of names are split on purpose
 uninstall="docker compose -p $name down"
-revision_kind=volume
+revision_kind=volume network_driver=bridge
 project=label=com.docker.compose.project=$name
 
 list_services() { docker ps --all --filter "$project" --filter label=swoosh.digest --format '{{.Label "com.docker.compose.service"}}'; }
@@ -10,7 +11,25 @@ identify_run() { docker inspect --format '{{.State.StartedAt}}' "$(find_containe
 explain_failure() { docker compose -p "$name" logs --tail 20 "$1" || true; }
 remove_service() { docker rm "$(docker stop "$(find_container "$1")")" > /dev/null; }
 run_python() { docker run --rm --no-healthcheck --network "${name}_default" --entrypoint python3 "$image" "$@"; }
+run_beside_backups() { docker exec "$(find_container backup)" sh "$@"; }
 create_disk() { docker volume inspect "$1" > /dev/null 2>&1 || docker volume create "$1" > /dev/null; }
+
+find_place() {
+    found=$(docker info --format '{{.ID}} {{.Name}}')
+    [ -n "${found%% *}" ] || fail "Docker does not answer. Start it, or set DOCKER_HOST."
+    place_id="${found%% *} $name" place="the project $name on ${found#* } (Docker ${found%% *})"
+}
+
+list_clusters_on() { # NETWORK
+    docker ps --all --filter "network=$1" --filter label=com.docker.compose.service=swoosh --format '{{.Label "com.docker.compose.project"}}'
+}
+
+# Compose removes the old load balancer before it finds out that the new one's port is taken.
+is_port_usable() {
+    docker ps --filter "$project" --format '{{.Ports}}' | grep -qF ":$1->" && return
+    docker image inspect "$image" > /dev/null 2>&1 || docker pull --quiet "$image" > /dev/null || fail "Check the image in docker.yaml."
+    docker run --rm --no-healthcheck --publish "$1:8080" --entrypoint true "$image"
+}
 
 # Prints the state and digest of the service's container. As under Swarm, only a healthy one is "running";
 # others are "starting-running" or "unhealthy-running".
@@ -39,4 +58,11 @@ record_revision() {
 remove_unused_files() {
     unused=$(docker volume ls --quiet --filter "label=swoosh.files-of=$name" --filter dangling=true)
     [ -z "$unused" ] || docker volume rm $unused > /dev/null
+}
+
+list_faults() { echo kill stop pause; }
+cause_fault() { docker "$1" "$(find_container "$2")"; }
+undo_fault() {
+    case $(list_containers "$2") in *paused*) verb=unpause ;; *) verb=start ;; esac
+    docker "$verb" "$(find_container "$2")"
 }

@@ -2,6 +2,8 @@
 
     probe.py CONDITION NODE SECONDS CLUSTER_ID NAME=HOST:PORT...
 
+For the conditions `reaches-all` and `reaches-any`, NODE is the address of a load balancer.
+
 It uses only the standard library, and understands nodes of earlier releases. It sends no credential, so it accepts any
 certificate: during a change, the nodes differ in whether they have one, and which.
 """
@@ -19,8 +21,8 @@ TIMED_OUT, OTHER_CLUSTER = 3, 4
 """These are exit codes."""
 
 
-def fetch_health(address: str) -> dict[str, Any] | None:
-    """Return the node's report, or None if it gives none."""
+def fetch_health(address: str, node: str | None = None) -> dict[str, Any] | None:
+    """Return the report of the node at ``address``, or of ``node`` behind it. Return None if there is none."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     for connection in (
@@ -28,7 +30,9 @@ def fetch_health(address: str) -> dict[str, Any] | None:
         http.client.HTTPSConnection(address, timeout=5, context=context),
     ):
         try:
-            connection.request("GET", "/health", headers={"Host": "127.0.0.1"})
+            connection.request(
+                "GET", "/health", headers={"Host": "127.0.0.1"} | ({"X-Swoosh-To-Node": node} if node else {})
+            )
             response = connection.getresponse()
             if response.status == http.client.OK:
                 return dict(json.load(response))
@@ -60,11 +64,23 @@ def find_obstacle(condition: str, node: str, cluster_id: str, addresses: dict[st
     return None
 
 
+def find_balancer_obstacle(condition: str, balancer: str, cluster_id: str, addresses: dict[str, str]) -> str | None:
+    """Say which nodes the load balancer does not reach, unless it reaches enough."""
+    reports = {node: fetch_health(balancer, node) or {} for node in addresses}
+    silent = [
+        node for node, each in reports.items() if (each.get("node"), each.get("cluster_id")) != (node, cluster_id)
+    ]
+    if not silent or (condition == "reaches-any" and len(silent) < len(reports)):
+        return None
+    return f"the load balancer does not reach {', '.join(silent)}"
+
+
 def main() -> None:
     """Exit with 0 as soon as the condition holds."""
     condition, node, seconds, cluster_id, *pairs = sys.argv[1:]
     addresses, deadline = dict(pair.split("=") for pair in pairs), time.monotonic() + float(seconds)
-    while obstacle := find_obstacle(condition, node, cluster_id, addresses):
+    find = find_balancer_obstacle if condition.startswith("reaches-") else find_obstacle
+    while obstacle := find(condition, node, cluster_id, addresses):
         if time.monotonic() >= deadline:
             sys.stdout.write(f"{obstacle}\n")
             sys.exit(TIMED_OUT)

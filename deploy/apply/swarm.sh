@@ -1,9 +1,44 @@
-# What apply.sh needs to know about Docker Swarm. All of it goes through a manager's Docker, and needs no other access.
+# What the other scripts need to know about Docker Swarm. apply goes through a manager's Docker, and needs no other access.
+# shellcheck disable=SC2086 # lists of names are split on purpose
 uninstall="docker stack rm $name"
-revision_kind=config
+revision_kind=config network_driver=overlay
 stack=com.docker.stack.namespace=$name
 
+find_place() {
+    found=$(docker info --format '{{with .Swarm.Cluster}}{{.ID}}{{end}} {{.Name}}')
+    [ -n "${found%% *}" ] || fail "This Docker is not a working manager of a swarm. Set DOCKER_HOST to one."
+    place_id="${found%% *} $name" place="the stack $name in the swarm of ${found#* } (${found%% *})"
+}
+
+# TEMPLATE WORD. Prints the swarm's services for which the template gives that word.
+find_services() {
+    ids=$(docker service ls --quiet) || return
+    [ -z "$ids" ] || docker service inspect --format "{{.Spec.Name}} $1" $ids | grep -F " $2 " | cut -d ' ' -f 1
+}
+
+list_clusters_on() { # NETWORK
+    find_services '{{range .Spec.TaskTemplate.Networks}}{{.Target}} {{end}}' "$(docker network inspect --format '{{.Id}}' "$1")" |
+        sed -n 's/_swoosh$//p'
+}
+
+is_port_usable() {
+    other=$(find_services '{{range .Endpoint.Ports}}{{.PublishedPort}}/{{.Protocol}} {{end}}' "$1/tcp" | grep -vxF "${name}_swoosh") || return 0
+    echo "The service $other publishes the port $1." >&2
+    return 1
+}
+
+# Swarm cannot change whether a service runs on every machine.
+remove_if_mode_differs() {
+    mode=$(docker service ls --filter "label=$stack" --format '{{.Name}}={{.Mode}}')
+    mode=$(look_up "${name}_$1" "$mode")
+    if [ -n "$mode" ] && ! grep -q "^ *mode: $mode$" "generated/stack/$1.yaml"; then
+        echo "Replacing the load balancer, which closes its port for a moment"
+        remove_service "$1"
+    fi
+}
+
 deploy() {
+    [ "$1" != swoosh ] || remove_if_mode_differs "$1"
     detach=$(docker stack deploy --help | grep -o -e --detach || true) # older clients lack the option, and always detach
     docker stack deploy $detach --with-registry-auth --compose-file "generated/stack/$1.yaml" "$name" > /dev/null
 }
@@ -30,11 +65,20 @@ list_containers() {
     [ -z "$ids" ] || docker inspect --type task --format '{{.Status.State}} {{index .Spec.ContainerSpec.Labels "swoosh.digest"}}' $ids
 }
 
-# Runs a short-lived service, since no other container can join the nodes' network.
-run_python() (
+find_machine() { docker service ps --filter desired-state=running --format '{{.Node}}' "${name}_$1"; }
+run_python() { run_job --network "${name}_nodes" --entrypoint python3 "$image" "$@"; }
+
+run_beside_backups() {
+    case $backups in /*) type=bind ;; *) type=volume ;; esac
+    run_job --constraint "node.hostname == $(find_machine backup)" --mount "type=$type,\"source=$backups\",target=/app/data" \
+        --entrypoint sh "$image" "$@"
+}
+
+# Runs a short-lived service, since no other container can join the nodes' network, or run on another machine.
+run_job() (
     job=$(docker service create --detach --quiet --with-registry-auth --no-resolve-image --no-healthcheck \
         --name "${name}_probe-$(date +%s)-$$" --label "$stack" --label swoosh.kind=probe --restart-condition none \
-        --network "${name}_nodes" --endpoint-mode dnsrr --entrypoint python3 "$image" "$@") || exit 1
+        --endpoint-mode dnsrr "$@") || exit 1
     trap 'docker service rm "$job" > /dev/null' EXIT
     trap 'exit 1' INT TERM
     deadline=$(($(date +%s) + seconds + 300)) # it may have to pull the image
@@ -46,7 +90,8 @@ run_python() (
             Failed*)
                 docker service logs --raw "$job"
                 code=$(docker inspect --type task --format '{{.Status.ContainerStatus.ExitCode}}' "$(docker service ps --quiet "$job")")
-                [ "$code" -gt 1 ] && exit "$code" || break ;;
+                [ "$code" -le 1 ] || exit "$code"
+                break ;;
         esac
     done
     echo "$status" >&2
@@ -103,6 +148,38 @@ record_revision() {
 
 remove_unused_files() { # Docker refuses to remove those in use
     for kind in secret config; do
-        docker "$kind" rm $(docker "$kind" ls --quiet --filter "label=swoosh.files-of=$name") > /dev/null 2>&1 || true
+        ids=$(docker "$kind" ls --quiet --filter "label=swoosh.files-of=$name")
+        docker "$kind" rm $ids > /dev/null 2>&1 || true
     done
+}
+
+# SERVICE COMMAND. Runs `docker COMMAND` on the service's container, over SSH if that is on another machine.
+control_container() {
+    task=$(identify_run "$1") machine=$(find_machine "$1")
+    container=$(docker inspect --type task --format '{{.Status.ContainerStatus.ContainerID}}' "$task") || return
+    if [ "$machine" = "$(docker info --format '{{.Name}}')" ]; then
+        docker "$2" "$container"
+    else
+        ssh -n -o BatchMode=yes -o ConnectTimeout=5 -- "$machine" docker "$2" "$container"
+    fi
+}
+
+list_faults() {
+    echo stop
+    for node in $nodes; do
+        control_container "$node" inspect > /dev/null 2>&1 ||
+            { echo "kill and pause are left out, since \`ssh $machine docker\` does not work without a password." >&2; return; }
+    done
+    echo kill pause
+}
+
+cause_fault() {
+    if [ "$1" = stop ]; then docker service scale --detach "${name}_$2=0"; else control_container "$2" "$1"; fi
+}
+
+undo_fault() { # after a kill, Swarm starts a new container by itself
+    case $1 in
+        stop) docker service scale --detach "${name}_$2=1" ;;
+        pause) control_container "$2" unpause || control_container "$2" inspect | grep -q '"Paused": false' ;;
+    esac
 }

@@ -2,15 +2,14 @@
 #
 # Kubernetes then restarts the pods one at a time, from the highest number down. But it never gets past a pod that is
 # not ready, and it does not notice one with a lower number. So this script replaces such pods first.
-# It succeeds only once every node has the change.
+# It succeeds only once every node has the change. With --move, it accepts another cluster or namespace than before.
+# shellcheck disable=SC2086 # lists of names are split on purpose
 . "$(dirname "$0")/common.sh"
 
 nodes=app.kubernetes.io/name=swoosh
 created=app.kubernetes.io/part-of=swoosh,app.kubernetes.io/managed-by=swoosh
 is_ready='{.metadata.deletionTimestamp}{.status.conditions[?(@.type=="Ready")].status}'
 obstacle='{.status.conditions[?(@.type=="PodScheduled")].message}{.status.containerStatuses[*].state.waiting.reason}'
-
-read_field() { kube get "$1" --ignore-not-found -o "jsonpath={$2}"; }
 
 # Applied on the client's side, a Secret's content would be copied into an annotation.
 create() {
@@ -76,12 +75,37 @@ wait_for() {
   fail "The rollout has not got past $2; see \`kubectl get pods\` and \`swoosh status\`. Then apply again."
 }
 
-statefulset=$(chart template --show-only templates/nodes.yaml)
+# `helm rollback` needs the Secrets of the revisions that Helm keeps.
+remove_unused_secrets() {
+  history=$(release history swoosh)
+  for number in $(echo "$history" | awk '$1 ~ /^[0-9]+$/ { print $1 }'); do
+    values=$(release get values swoosh --revision "$number")
+    unused_secrets=$unused_secrets$(echo "$values" | sed -n 's/.*: \(swoosh-[a-z]*-[0-9a-f]*\)$/,metadata.name!=\1/p' | tr -d '\n')
+  done
+  kube delete secrets -l $created --field-selector "$unused_secrets" >/dev/null
+}
+
+# This comes last, so that the backups' volume holds up no repair of the nodes.
+finish() {
+  backups=$(read_field cronjob/swoosh-backup .metadata.name)
+  if [ -n "$backups" ]; then
+    trap 'kube delete pod swoosh-check --ignore-not-found --wait=false >/dev/null' EXIT
+    trap 'exit 130' HUP INT TERM
+    { mount_volume swoosh-check fetch.writable=true &&
+      kube exec swoosh-check -- sh -c "$(cat "$generated/check-folder.sh")" sh "/volume/$cluster_id"; } ||
+      fail "The nodes are up to date, but no backup can be written. Correct the volume, or \`backup\` in values.yaml."
+  fi
+  echo "Applied."
+  exit
+}
+
+require_own_place "$*"
+statefulset=$(render templates/nodes.yaml)
 running_id=$(read_field statefulset/swoosh '.metadata.annotations.swoosh/cluster-id')
 if [ "${running_id:-$cluster_id}" != "$cluster_id" ]; then
   check_readiness
-  [ -z "$ready" ] || fail "The cluster $running_id still runs. Stop it with \`helm uninstall swoosh\`, which keeps its" \
-    "volumes and backups, and apply again."
+  [ -z "$ready" ] || fail "The cluster $running_id still runs. To run $cluster_id beside it, set \`namespace\` in values.yaml." \
+    "To replace it, first run \`helm uninstall swoosh\`, which keeps its volumes and backups."
   kube delete statefulset swoosh --cascade=foreground --timeout 5m
 elif [ -n "$(read_field statefulset/swoosh .metadata.name)" ]; then
   printf '%s\n' "$statefulset" | kube replace --dry-run=server -f - >/dev/null ||
@@ -98,6 +122,7 @@ fi
 if [ -n "$namespace" ] && found=$(read_field "namespace/$namespace" .metadata.name 2>/dev/null) && [ -z "$found" ]; then
   kube create namespace "$namespace"
 fi
+record_place
 create configmap swoosh-revision --from-literal "revision=$revision"
 create_secrets
 check_readiness
@@ -126,10 +151,11 @@ if [ -n "$remaining" ]; then
   unready=''
 fi
 [ $applied_strategy = RollingUpdate ] || upgrade RollingUpdate
-[ -z "$unready" ] || exit 0 # all have the change, and some wait for a command such as `swoosh bootstrap`
+[ -z "$unready" ] || finish # all have the change, and some wait for a command such as `swoosh bootstrap`
 
 for pod in $(printf '%s\n' $pods | sort -t - -k 2nr); do
   wait_for ready "$pod"
   echo "$pod is up to date."
 done
-kube delete secrets -l $created --field-selector "$unused_secrets" >/dev/null
+remove_unused_secrets
+finish

@@ -11,13 +11,12 @@ case ${1:-}:$# in
 esac
 [ ! -e "${2:-}" ] || fail "$2 exists, and is not overwritten. Choose another name."
 
+require_own_place ''
 umask 077
 draft=''
 trap 'rm -rf ${draft:+"$draft"}; kube delete pod swoosh-fetch --ignore-not-found >/dev/null' EXIT
-trap 'exit 130' INT TERM
-chart template --show-only templates/fetch.yaml --set "fetch.claim=$claim" | kube replace --force -f - >/dev/null
-kube wait pod swoosh-fetch --for condition=Ready --timeout 3m >/dev/null ||
-  fail "The volume cannot be mounted. $(kube get pod swoosh-fetch -o 'jsonpath={.status.conditions[*].message}')"
+trap 'exit 130' HUP INT TERM
+mount_volume swoosh-fetch "fetch.claim=$claim"
 
 if [ "$1" = store ]; then
   draft=$(mktemp -d "${2%/}.XXXXXX")
@@ -28,7 +27,8 @@ else
   names=$(kube exec swoosh-fetch -- sh -c 'cd /volume && ls -t -- */*.tar.gz') || fail "The volume has no backup."
   [ "$1" != list ] || { echo "$names"; exit 0; }
   draft=$(mktemp "$2.XXXXXX")
-  kube exec swoosh-fetch -- cat "/volume/${3:-$(echo "$names" | head -n 1)}" >"$draft"
+  own=$(echo "$names" | grep "^$cluster_id/") || own=$names
+  kube exec swoosh-fetch -- cat "/volume/${3:-$(echo "$own" | head -n 1)}" >"$draft"
   swoosh snapshot inspect "$draft" >/dev/null
 fi
 mv "$draft" "$2"

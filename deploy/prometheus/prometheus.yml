@@ -1,4 +1,5 @@
 # Prometheus configuration for one cluster. Fill in the nodes' addresses, and keep the job name: alerts.yml uses it.
+# A directory from `swoosh init --for` has a finished one, with TLS, in generated/prometheus/.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s

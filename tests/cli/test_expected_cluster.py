@@ -27,6 +27,7 @@ def write_directory(path, cluster_id, endpoint, **fields):
         ("erase atlas --yes --cluster", 1),
         ("snapshot save --cluster", 1),
         ("shim --cluster", 1),
+        ("chaos --yes --cluster", 3),
         ("status --cluster", 4),
         ("health --cluster", 4),
         ("member change --cancel", 1),

@@ -5,10 +5,12 @@ Like a real node, a restarted one answers before it is ready, and is ready only 
 
 import json
 import os
+import shlex
 import subprocess
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 from uuid import uuid4
 
 import pytest
@@ -22,10 +24,15 @@ NODES = ["node-1", "node-2", "node-3"]
 OTHERS = ["balancer", "helper", "backup"]
 DOCKER = """
 uninstall=uninstall
-prepare_platform() { :; }; record_revision() { :; }; list_services() { :; }; remove_unused_files() { :; }
+check_platform() { :; }; prepare_nodes() { :; }; prepare_helper() { :; }; prepare_backup() { :; }
+find_place() { place_id=here place=here; }; docker() { :; }; run_beside_backups() { :; }
+record_revision() { :; }; list_services() { :; }; remove_unused_files() { :; }
 explain_failure() { :; }
 identify_run() { systemctl show "$1"; }
-run_python() { "$PYTHON" "$@"; }
+run_python() {
+    for word; do shift; [ "$word" != swoosh:8080 ] || word=$SUPERVISOR; set -- "$@" "$word"; done
+    "$PYTHON" "$@"
+}
 list_containers() {
     ! systemctl is-active "$1" || cat "$1.container" 2> /dev/null || echo "${FIRST_STATE:-running}"
 }
@@ -39,7 +46,10 @@ case $1 in is-active | show | *restart) exec curl --silent --fail "$SUPERVISOR/$
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
-        body = self.server.machines.respond(self.server.node, *self.path.split("/")[1:])
+        machines, named = self.server.machines, self.headers["X-Swoosh-To-Node"]  # each node is also the balancer
+        body = machines.respond(named or self.server.node, *self.path.split("/")[1:])
+        if named and machines.states["balancer"] == "cut off":
+            body = None
         self.send_response(503 if body is None else 200)
         self.end_headers()
         self.wfile.write((body or "").encode())
@@ -62,21 +72,25 @@ class Machines:
         self.directory = make_directory(folder / "cluster", platform, addresses if platform == "systemd" else ())
         self.cluster_id = json.loads((self.directory / "cluster.json").read_text())["cluster_id"]
         (folder / "bin").mkdir()
-        (folder / "bin/systemctl").write_text(SYSTEMCTL)
-        (folder / "bin/systemctl").chmod(0o755)
+        for name, text in {"systemctl": SYSTEMCTL, "systemd-run": "#!/bin/sh\n"}.items():
+            (folder / "bin" / name).write_text(text)
+            (folder / "bin" / name).chmod(0o755)
         self.variables = {"PATH": f"{folder}/bin:{os.environ['PATH']}", "SUPERVISOR": addresses[0], "LC_ALL": "C.UTF-8"}
         generated, self.arguments = prepare(self.directory), []
         if platform == "systemd":
             self.confine_playbook(generated, folder)
         else:
             pairs = " ".join(map("=".join, zip(NODES, addresses, strict=True)))
-            (generated / "platform.sh").write_text(f"PYTHON={sys.executable}\naddresses='{pairs}'{DOCKER}")
+            (generated / "platform.sh").write_text(f"PYTHON={shlex.quote(sys.executable)}\naddresses='{pairs}'{DOCKER}")
 
     def confine_playbook(self, generated, folder):
         """Let it work below ``folder``, without root, and with nothing left to install."""
+        # The playbook's own paths have no spaces, so it does not quote them.
+        self.descriptor = os.open(folder, os.O_RDONLY)
+        folder = Path(f"/proc/{os.getpid()}/fd/{self.descriptor}")
         for path in generated.rglob("*.yaml"):
             text = path.read_text().replace("/etc/", f"{folder}/etc/").replace("/opt/swoosh/", f"{folder}/opt/")
-            path.write_text(text)
+            path.write_text(text.replace("/var/lib/", f"{folder}/var/"))
         variables = read_yaml(generated / "inventory.yaml")["all"]["vars"]
         release = folder / variables["cluster_release"]
         (release / "bin").mkdir(parents=True)
@@ -89,6 +103,7 @@ class Machines:
             "packages": [],
             "cluster_services": [each | {"bundles": [], "unit_files": []} for each in variables["cluster_services"]],
             "cluster_wheel": "w",
+            "cluster_port": self.servers[0].server_port,
         }
         self.arguments = ["--connection", "local", "--extra-vars", json.dumps(own)]
 
@@ -139,6 +154,8 @@ SYSTEMD = pytest.param("systemd", marks=needs("ansible-playbook"))
 def machines(request, tmp_path):
     made = Machines(request.param, tmp_path)
     yield made
+    if request.param == "systemd":
+        os.close(made.descriptor)
     for server in made.servers:
         server.shutdown()
         server.server_close()
@@ -174,6 +191,12 @@ def test_a_helper_that_keeps_crashing_fails_every_apply_but_holds_nothing_up(mac
     assert machines.apply(seconds=0) == (False, [])
     machines.states["helper"] = "ready"
     assert machines.apply(seconds=0) == (True, [])
+
+
+def test_it_fails_unless_the_nodes_answer_through_the_load_balancer(machines):
+    machines.states, machines.after_restart = dict.fromkeys(machines.states, "down"), {"balancer": "cut off"}
+    assert not machines.apply(seconds=0)[0]
+    assert "does not reach node-1, node-2, node-3" in machines.output
 
 
 def test_another_cluster_is_left_running(machines):

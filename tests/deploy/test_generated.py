@@ -64,6 +64,46 @@ def test_no_generated_file_has_a_secret_and_no_script_begins_a_cluster(secured):
             run("sh", "-n", path)
 
 
+@needs("shellcheck")
+def test_shellcheck_accepts_the_scripts(secured, tmp_path):
+    # cluster.sh serves several scripts, each of which leaves some of its variables unused.
+    check = ("shellcheck", "--shell=sh", "--external-sources", "--check-sourced", "--exclude=SC2034", "-P", "SCRIPTDIR")
+    for folder in (*secured.values(), make_directory(tmp_path / "c", "kubernetes") / "generated"):
+        sourced = ("cluster", "common", "neighbours", "place", "platform")
+        run(*check, "apply", *(path for path in folder.glob("*.sh") if path.stem not in sourced), cwd=folder.parent)
+    run(*check, find_deploy_path("apply/backup.sh"), find_deploy_path("apply/helper.sh"))
+
+
+def test_swarm_has_one_container_on_a_store_a_balancer_on_each_machine_and_bounded_logs(secured):
+    for path in (secured["swarm"] / "stack").iterdir():
+        [service] = read_yaml(path)["services"].values()
+        assert service["deploy"]["update_config"]["order"] == "stop-first" and service["logging"]["options"]["max-size"]
+        if path.stem == "swoosh":
+            assert (service["deploy"]["mode"], service["ports"][0]["mode"]) == ("global", "host")
+        else:
+            assert service["deploy"]["replicas"] == 1
+    assert [url.partition("@")[2] for url in open_directory(path.parents[2]).summary.addresses] == [
+        f"{machine}:8800" for machine in MACHINES["swarm"]
+    ]
+
+
+def test_the_helper_and_the_backups_require_their_cluster(secured):
+    files = {"swarm": "stack/{}.yaml", "systemd": "drop-ins/swoosh-{}.conf"}
+    for path in (secured[name] / file.format(job) for name, file in files.items() for job in ("helper", "backup")):
+        assert re.search(f"SWOOSH_CLUSTER_ID(: |=){open_directory(path.parents[2]).cluster_id}", path.read_text())
+
+
+@needs("promtool")
+def test_prometheus_accepts_the_scrape_of_each_node(secured):
+    run("promtool", "check", "config", *(folder / "prometheus/prometheus.yml" for folder in secured.values()))
+    [job] = read_yaml(secured["swarm"] / "prometheus/prometheus.yml")["scrape_configs"]
+    assert job["static_configs"][1] == {
+        "targets": ["b:8800"],
+        "labels": {"instance": "node-2", "__param_node": "node-2"},
+    }
+    assert (job["scheme"], job["tls_config"]["server_name"]) == ("https", "swoosh.example")
+
+
 def test_under_docker_the_load_balancer_starts_without_waiting_for_names(secured):
     assert [name for name, path in secured.items() if "libc" in (path / "balancer/haproxy.cfg").read_text()] == [
         "systemd"
@@ -182,6 +222,7 @@ def test_an_edit_changes_only_the_services_that_it_concerns(tmp_path):
     [
         ("compose", "docker.yaml", "\nport:", "\nprot:", "unknown field `prot`"),
         ("compose", "docker.yaml", "overrides: {", "overrides: {node: {environment: [A=b]}, ", "{NAME: VALUE}"),
+        ("swarm", "docker.yaml", "subnet: 10", "subnet: 1000", "IPv4 or IPv6 network"),
         ("swarm", "docker.yaml", "disks: {}", "disks: {node1: /mnt/a}", "correct or remove node1"),
         ("systemd", "inventory.yaml", "wheel: null", "wheel: gone.whl", "No such file"),
     ],
@@ -195,7 +236,7 @@ def test_a_mistake_in_the_settings_is_named(secured, tmp_path, platform, file, o
 
 class EchoCaller(BaseHTTPRequestHandler):
     def do_GET(self):
-        body = self.headers.get("X-Forwarded-For", "").encode()
+        body = self.headers.get("X-Swoosh-To-Node" if self.path == "/metrics" else "X-Forwarded-For", "").encode()
         self.send_response(200)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
@@ -219,8 +260,8 @@ def test_the_load_balancer_follows_the_nodes_tls(tmp_path, plain_http, is_ours):
     run("sh", "-c", f"{bundle['pack']} | tar -xmf - -C ..", cwd=directory)
     run("haproxy", "-c", "-f", tmp_path / "haproxy.cfg")
 
-    def call(scheme, *options):
-        words = ["curl", "-sk", *options, "--interface", "127.0.0.7", f"{scheme}://127.0.0.1:{port}/state"]
+    def call(scheme, *options, path="/state"):
+        words = ["curl", "-sk", *options, "--interface", "127.0.0.7", f"{scheme}://127.0.0.1:{port}{path}"]
         return subprocess.run(words, capture_output=True, check=False).stdout
 
     # HAProxy closes a request without a response if a check marks its node down meanwhile. The first checks do that to
@@ -231,6 +272,7 @@ def test_the_load_balancer_follows_the_nodes_tls(tmp_path, plain_http, is_ours):
             haproxy.start()
             if is_ours:
                 assert call("https", *retrying) == b"127.0.0.7"
+                assert call("https", *retrying, path="/metrics?node=node-1") == b"node-1"
             else:
                 for backend in ("ready", "serving", "first_addresses"):
                     haproxy.wait_for_log_pattern(f"backend '{backend}' has no server available")

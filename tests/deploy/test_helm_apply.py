@@ -12,7 +12,7 @@ PODS = ["swoosh-1", "swoosh-2", "swoosh-3"]
 # wait. A waiting one needs a person, who acts during a long wait, if at all.
 CLUSTER = """
 context='' namespace='' cluster_id=c revision=r scheme=http pods='swoosh-1 swoosh-2 swoosh-3' unused_secrets=''
-now=0
+now=0 directory=.
 date() { echo $now; }
 sleep() { now=$((now + 400)); $PERSON_ACTS || return 0; rm -f waiting/*; }
 create_secrets() { :; }
@@ -34,8 +34,8 @@ kubectl() {
 
 
 def apply(folder, person_acts=False, **pods_by_state):
-    for name in ("apply.sh", "common.sh"):
-        shutil.copy(ROOT / "deploy/helm" / name, folder)
+    for name in ("helm/apply.sh", "helm/common.sh", "apply/place.sh"):
+        shutil.copy(ROOT / "deploy" / name, folder)
     (folder / "cluster.sh").write_text(f"PERSON_ACTS={str(person_acts).lower()}{CLUSTER}")
     for state, pods in {"deleted": [], **pods_by_state}.items():
         (folder / state).mkdir()

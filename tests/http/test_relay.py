@@ -8,6 +8,7 @@ import aiohttp
 import click
 import pytest
 from aiohttp import web
+from msgspec.structs import replace
 
 from cluster.cli.snapshot import download_backup
 from cluster.http import relay
@@ -104,6 +105,15 @@ async def test_a_request_that_cannot_be_passed_on_gets_the_reason(relayed, metho
 async def test_the_peer_port_serves_no_second_hop_and_no_other_route(relayed, path, headers):
     async with relayed() as way, await way.peers.open_relayed("n2", "GET", path, [*headers.items()], b"") as answer:
         assert answer.status == 400
+
+
+async def test_a_removed_member_cannot_pass_requests_on(relayed, monkeypatch):
+    async with relayed() as way:
+        registry = way.target.machine.registry
+        cluster = replace(registry.cluster, members=replace(registry.cluster.members, retired=("n1",)))
+        monkeypatch.setattr(type(way.target.machine), "registry", registry._replace(cluster=cluster))
+        refusal = await (await way.http.post("/admin/echo")).json()
+        assert refusal["code"] == "NOT_AUTHORISED" and "n1 has left the cluster" in refusal["error"]
 
 
 async def test_a_silent_target_is_given_up(relayed, monkeypatch):

@@ -9,12 +9,14 @@ import msgspec
 import pytest
 
 from cluster import config
+from cluster.cli.bootstrapping import Bootstrapper, BootstrapRefused
 from cluster.http.listener import HttpListener
 from cluster.http.request import ListenerLimits
 from cluster.http.waiting_app import build_waiting_app
 from cluster.integrity import store_files
 from cluster.integrity.empty_disk import EmptyDataDirectory, move_committed_store
 from cluster.integrity.store_files import StoreIdentity
+from cluster.network.node_list import TARGET_NODE_HEADER
 from cluster.network.outbound import UnreachableError
 from cluster.node import waiting
 from cluster.node.waiting import BootstrapOrder, BootstrapStep, PeerWithoutStore, PeerWithStore, StorePhase, WaitingNode
@@ -25,6 +27,7 @@ from cluster.runtime.together import cancel_and_wait
 from cluster.storage.bootstrap import Bootstrap, read_bootstrap
 from cluster.storage.kv import RocksKeyValue
 from swoosh.client import Key
+from swoosh.client.transport import HttpReply
 from swoosh.errors import Malformed
 from tests.helpers.terminal import swoosh
 from tests.http.conftest import described
@@ -122,6 +125,45 @@ def test_an_order_needs_an_admin_and_names_this_store_among_all(machine):
         with pytest.raises(Malformed, match=reason):
             machine.node.carry_out(order)
     assert (machine.node.status.phase, machine.node.status.received_bytes) == (StorePhase.EMPTY, 0)
+
+
+def test_the_admin_of_one_project_cannot_bootstrap(machine):
+    genesis = machine.node.genesis
+    limited = tuple(msgspec.structs.replace(each, projects=("atlas",)) for each in genesis.identities)
+    machine.node.genesis = msgspec.structs.replace(genesis, identities=limited)
+    with pytest.raises(Malformed, match="only an admin's key"):
+        machine.node.carry_out(machine.sign(BootstrapStep.PREPARE))
+
+
+async def test_no_node_is_told_to_commit_while_another_cannot_prepare(machine):
+    phases, orders = dict.fromkeys(machine.stores, StorePhase.EMPTY), []
+
+    class Nodes:
+        async def request(self, method, url, *, headers, body, timeout):
+            node = headers[TARGET_NODE_HEADER]
+            if body:
+                orders.append(step := msgspec.json.decode(body, type=BootstrapOrder).order)
+                reached = StorePhase.COMMITTED if step is BootstrapStep.COMMIT else StorePhase.PREPARED
+                phases[node] = StorePhase.FAILED if node == "node-3" else reached
+            disk = waiting.EmptyDiskStatus(machine.stores[node], phases[node], 0)
+            health = {"node": node, "cluster_id": machine.settings.cluster_id, "missing": [], "empty_disk": disk}
+            return HttpReply(200, {}, msgspec.json.encode(disk if body else health))
+
+    bootstrapper = Bootstrapper(
+        genesis=machine.node.genesis,
+        key=Key.generate(),
+        recorded=None,
+        record=print,
+        backup=None,
+        endpoints=["http://swoosh.test"],
+        transport=Nodes(),
+        clock=SystemClock(),
+        patience=0,
+        report=print,
+    )
+    with pytest.raises(BootstrapRefused, match="node-3 cannot make its store"):
+        await bootstrapper.run()
+    assert orders == [BootstrapStep.PREPARE] * 3
 
 
 def test_the_id_and_received_data_outlive_a_restart_and_a_repeated_piece_is_ignored(machine):

@@ -150,6 +150,28 @@ def test_the_six_tasks_and_their_bad_input(platform, tmp_path):
     assert "was restored after" in run_command("prepare", outdated, "--applied", platform.revision, code=1)
 
 
+def test_chaos_needs_only_the_directory_and_asks_first(platform, tmp_path):
+    run_command("bootstrap", platform.path)
+    swoosh(
+        "leader", "transfer", "--to", "node-1", "--cluster", platform.path
+    )  # it has the address, and may lead already
+    platform.wait_until_ready()
+    for name, program in platform.programs.items():
+        (platform.path / f"{name}.pid").write_text(str(program.pid))
+    (platform.path / "generated/fault.sh").write_text(
+        "case $1 in list) echo pause ;; cause) kill -STOP $(cat $3.pid) ;; undo) kill -CONT $(cat $3.pid) ;; esac"
+    )
+    (plan := tmp_path / "plan.yaml").write_text(
+        "{callers: 3, pause: 0.1, recovered_within: 60, minimum: {acknowledged: 5, reads: 1, per_second: 0},"
+        " steps: [{do: pause, to: follower, after: 2, for: 5}]}"
+    )
+    chaos = ("chaos", "--plan", plan, "--report", tmp_path / "report.html", "--seed", 1)
+    said = platform.run(*chaos, code=3)
+    assert f"{open_platform_directory(platform.path).cluster_id} of {platform.path}" in said and "add --yes" in said
+    assert "chaos-" not in platform.run("projects")
+    assert "pause node-" in platform.run(*chaos, "--yes")
+
+
 @pytest.mark.extended
 def test_a_cancelled_change_and_a_new_authority_leave_a_healthy_cluster(platform):
     run_command("bootstrap", platform.path)

@@ -16,6 +16,7 @@ import msgspec
 
 from cluster.chaos.checker.agreement import NodeDump
 from cluster.chaos.checker.history import HistoryEvent
+from cluster.cli.member_transport import direct_to_node
 from swoosh.client.tokens import (
     AuthorisedTransport,
     ReadCredential,
@@ -88,14 +89,15 @@ def drop_records_after(dump: NodeDump, index: int) -> NodeDump:
 
 
 async def fetch_node_records(
-    endpoint: str, index: int, only: Sequence[str] | None = None, token: ReadCredential = None
+    endpoint: str, index: int, only: Sequence[str] | None = None, token: ReadCredential = None, node: str | None = None
 ) -> dict[str, bytes]:
     """Fetch the write-ahead log (WAL) records of every project from the node at ``endpoint``, once the node has applied
-    the log entry ``index``. If ``only`` is given, fetch only the projects that it names.
+    the log entry ``index``. If ``only`` is given, fetch only the projects that it names. ``node`` names
+    the node, if the endpoint may lead to any.
 
     If a project's old records were removed, its result begins with the oldest remaining record.
     """
-    transport = AuthorisedTransport(HttpTransport(), token)
+    transport = AuthorisedTransport(direct_to_node(HttpTransport(), node), token)
 
     async def get(path: str) -> bytes:
         headers = {"Accept": "application/x-ndjson, application/json"}

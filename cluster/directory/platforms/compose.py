@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from cluster.config.values import Address, Misconfigured
@@ -22,9 +23,10 @@ from cluster.directory.platforms.platform import (
     Platform,
     PlatformName,
 )
+from cluster.directory.platforms.prometheus import render_prometheus_files
 from cluster.directory.platforms.yaml_files import read_settings, render_yaml
 
-SUBNET = "10.231.1.0/24"
+RELEASED_SUBNET = "10.231.1.0/24"
 
 
 class Compose(Platform):
@@ -38,14 +40,20 @@ class Compose(Platform):
         return docker.locate_container(name, None)
 
     def list_trusted_proxies(self, deployment: NewDeployment) -> tuple[str, ...]:
-        return (SUBNET,)
+        return (docker.choose_subnet(deployment, RELEASED_SUBNET),)
 
     def render_settings(self, deployment: NewDeployment) -> str:
-        return docker.render_common_settings(deployment, host="127.0.0.1", subnet=SUBNET, released_disks=".")
+        subnet = docker.choose_subnet(deployment, RELEASED_SUBNET)
+        return docker.render_common_settings(deployment, host="127.0.0.1", subnet=subnet, released_disks=".")
 
     def find_endpoint(self, directory: Path, nodes: Sequence[NodeLocation]) -> Address:
         settings = read_settings(directory / self.settings_file, DockerSettings)
         return settings.host, settings.port
+
+    def list_warnings(self, cluster: ClusterDescription) -> Sequence[str]:
+        return docker.list_subnet_warnings(
+            cluster, read_settings(cluster.directory / self.settings_file, DockerSettings)
+        )
 
     def read_named_disks(self, directory: Path) -> Mapping[str, str]:
         return read_settings(directory / self.settings_file, DockerSettings).disks
@@ -58,24 +66,26 @@ class Compose(Platform):
             replace(each, name=each.node.peer[0]) if each.node else each
             for each in docker.define_services(cluster, settings, balancer)
         ]
-        definitions = {each.name: _define_service(each, settings) for each in services}
-        disks = docker.list_volumes(each.definition for each in services)
-        bundles = {f"{settings.name}_{bundle.name}": bundle for each in services for bundle in each.bundles.values()}
+        definitions = {each.name: _define_service(cluster, each, settings) for each in services}
         networks: Definition = {"nodes": {"internal": True, "ipam": {"config": [{"subnet": settings.subnet}]}}}
-        preparations: list[Sequence[str]] = []
         if settings.network:
             networks["clients"] = {"external": True, "name": settings.network}
-            preparations.append(("require_network", settings.network))
-        preparations += [("create_disk", name) for name in disks]
-        preparations += [("fill_volume", name, bundle.build_pack_command()) for name, bundle in bundles.items()]
         # Even `down --volumes` keeps external volumes.
         volumes = {name: {"external": True} for name in docker.list_volumes(definitions.values())}
         files["compose.yaml"] = render_yaml(
             {"name": settings.name, "services": definitions, "networks": networks, "volumes": volumes}
         )
+        files |= render_prometheus_files(cluster, self.locate_balancers(cluster), is_balanced=True)
         return files | docker.render_scripts(
-            PlatformName.COMPOSE, cluster, settings, services, definitions, preparations
+            PlatformName.COMPOSE, cluster, settings, services, definitions, partial(_list_preparations, settings)
         )
+
+
+def _list_preparations(settings: DockerSettings, service: Service) -> docker.ShellCalls:
+    for name in docker.list_volumes([service.definition]):
+        yield "create_disk", name
+    for bundle in service.bundles.values():
+        yield "fill_volume", f"{settings.name}_{bundle.name}", bundle.build_pack_command()
 
 
 def _build_alias(node: NodeLocation) -> str:
@@ -83,7 +93,7 @@ def _build_alias(node: NodeLocation) -> str:
     return f"{node.name}.nodes"
 
 
-def _define_service(service: Service, settings: DockerSettings) -> Definition:
+def _define_service(cluster: ClusterDescription, service: Service, settings: DockerSettings) -> Definition:
     networks: Definition = {"default": {}, "clients": {}} if settings.network else {"default": {}}
     own: Definition = {
         "networks": networks,
@@ -98,7 +108,8 @@ def _define_service(service: Service, settings: DockerSettings) -> Definition:
         networks["nodes"] = {"aliases": [_build_alias(service.node)]}
     elif service.kind is ServiceKind.BALANCER:
         networks["nodes"] = {}
-        own["stop_grace_period"] = "1s"  # nothing listens on the port meanwhile
+        if settings.network:
+            networks["clients"] = docker.define_balancer_alias(cluster)
     return docker.finish_definition(service, settings, own)
 
 

@@ -7,9 +7,10 @@ deploy/apply/apply.sh.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from ipaddress import ip_network
 from typing import Annotated, Any
 
 import msgspec
@@ -20,6 +21,7 @@ from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url
 from cluster.directory.platforms.bundles import Bundle, bundle_file_set, compute_short_digest
 from cluster.directory.platforms.platform import (
     APPLY_SCRIPT,
+    FAULT_SCRIPT,
     HTTP_PORT,
     PEER_PORT,
     REVISION_SCRIPT,
@@ -31,6 +33,7 @@ from cluster.directory.platforms.platform import (
     build_client_variables,
     build_node_variables,
     find_deploy_path,
+    read_shared_scripts,
     render_converted_disks,
 )
 from cluster.directory.platforms.yaml_files import GENERATED_NOTICE, quote_yaml
@@ -39,7 +42,14 @@ SETTINGS_FILE = "docker.yaml"
 BALANCER_SERVICE = "swoosh"
 DIGEST_LABEL = "swoosh.digest"
 CONFIG_PATH, SECRETS_PATH, DATA_PATH = "/etc/swoosh", "/run/secrets", "/app/data"
+_LOGGING = {"driver": "json-file", "options": {"max-size": "50m", "max-file": "5"}}
+_SCRIPTS = (
+    *(APPLY_SCRIPT, REVISION_SCRIPT, FAULT_SCRIPT, "fetch.sh", "fetch-backup.sh"),
+    *("common.sh", "place.sh", "neighbours.sh", "check-folder.sh", "probe.py"),
+)
 
+ShellCalls = Iterable[Sequence[str]]
+"""Lists calls of the scripts' functions, each with its arguments."""
 Definition = dict[str, Any]
 """Holds a part of a Compose file."""
 Port = Annotated[int, msgspec.Meta(ge=1, le=65_535)]
@@ -70,6 +80,9 @@ class DockerSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
     helper_options: tuple[str, ...] = ()
     overrides: dict[ServiceKind, Definition] = {}
 
+    def __post_init__(self) -> None:
+        ip_network(self.subnet, strict=False)
+
 
 @dataclass(frozen=True, slots=True)
 class Service:
@@ -89,6 +102,20 @@ def locate_container(name: str, machine: str | None) -> NodeLocation:
     return NodeLocation(name, (host, HTTP_PORT), (host, PEER_PORT), machine)
 
 
+def choose_subnet(deployment: NewDeployment, released: str) -> str:
+    """Return a subnet that another cluster is unlikely to have. A converted one has the ``released`` subnet."""
+    number = int(deployment.cluster_id[-8:], 16) % (4 * 254)
+    return released if deployment.is_converted else f"10.{231 + number // 254}.{2 + number % 254}.0/24"
+
+
+def list_subnet_warnings(cluster: ClusterDescription, settings: DockerSettings) -> list[str]:
+    """Warn unless the nodes trust the load balancer's subnet."""
+    subnet = ip_network(settings.subnet, strict=False)
+    if any(subnet.overlaps(ip_network(each, strict=False)) for each in cluster.settings.http.trusted_proxies):
+        return []
+    return [f"all callers share one rate limit, until http.trusted_proxies has {subnet}, the subnet in {SETTINGS_FILE}"]
+
+
 def render_common_settings(deployment: NewDeployment, *, host: str, subnet: str, released_disks: str) -> str:
     """Return the keys of ``DockerSettings``. The folders of a converted cluster's nodes are in ``released_disks``."""
     return f"""\
@@ -98,6 +125,7 @@ def render_common_settings(deployment: NewDeployment, *, host: str, subnet: str,
 image: {quote_yaml(deployment.image or "swoosh:latest")}
 
 # The names of all containers, volumes and networks begin with this. Choose it before the first apply.
+# A second cluster on the same machines needs its own name, port, subnet and network.
 name: swoosh
 
 # Your commands reach the load balancer at this address. Docker publishes the port on every interface.
@@ -121,6 +149,7 @@ helper_options: []
 #   helper: {{image: my-image-with-tools}}
 #   node: {{volumes: ["my-nfs-volume:/archive"]}}  # create it first, on each machine; user 10001 must be able to write
 #   balancer: {{environment: {{SWOOSH_LB_RATE_PER_IP: 100}}}}
+#   backup: {{logging: {{driver: journald}}}}  # by default, each container keeps the last 250 MB of its log
 overrides: {{}}
 """
 
@@ -162,6 +191,11 @@ def _define_node(cluster: ClusterDescription, settings: DockerSettings, node: No
     return Service(location.name, ServiceKind.NODE, definition, bundles, location)
 
 
+def define_balancer_alias(cluster: ClusterDescription) -> Definition:
+    """Define the load balancer's own name on a shared network, where `swoosh` may lead to another cluster too."""
+    return {"aliases": [cluster.cluster_id]}
+
+
 def _define_balancer(cluster: ClusterDescription, settings: DockerSettings, bundle: Bundle) -> Service:
     definition = {
         "entrypoint": ["haproxy", "-W", "-db"],
@@ -171,6 +205,7 @@ def _define_balancer(cluster: ClusterDescription, settings: DockerSettings, bund
         "volumes": [{"type": "tmpfs", "target": DATA_PATH}],  # or each container would leave an unnamed volume behind
         "healthcheck": _define_health_check(cluster, HTTP_PORT),  # a restart does not help while the nodes are down
         "stop_signal": "SIGUSR1",  # HAProxy then finishes its open requests
+        "stop_grace_period": "1s",  # nothing listens on the port meanwhile
     }
     return Service(BALANCER_SERVICE, ServiceKind.BALANCER, definition, {CONFIG_PATH: bundle})
 
@@ -180,7 +215,8 @@ def _define_client(
 ) -> Service:
     """Define the helper or the backup, each of which runs the script of its name."""
     script = find_deploy_path(f"apply/{kind}.sh").read_text()
-    url = build_balancer_url(cluster, (BALANCER_SERVICE, HTTP_PORT))
+    uses_alias = settings.network and not cluster.settings.http.hosts  # a list of hosts would lack the alias
+    url = build_balancer_url(cluster, (cluster.cluster_id if uses_alias else BALANCER_SERVICE, HTTP_PORT))
     definition = {
         "entrypoint": ["sh", "-c"],
         "command": [word.replace("$", "$$") for word in (script, kind, *arguments)],
@@ -215,6 +251,7 @@ def finish_definition(service: Service, settings: DockerSettings, own: Definitio
     definition = {"image": settings.image, "read_only": True, "cap_drop": ["ALL"], "stop_grace_period": "30s"}
     for more in (service.definition, own, settings.overrides.get(service.kind, {})):
         definition = _merge_definitions(definition, more)
+    definition.setdefault("logging", _LOGGING)
     return _merge_definitions(
         definition, {"labels": {DIGEST_LABEL: compute_short_digest((definition, settings.network))}}
     )
@@ -248,11 +285,13 @@ def render_scripts(
     settings: DockerSettings,
     services: Sequence[Service],
     definitions: Mapping[str, Definition],
-    preparations: Iterable[Sequence[str]],
+    list_preparations: Callable[[Service], ShellCalls],
+    checks: ShellCalls = (),
 ) -> dict[str, bytes]:
     """Return the scripts, and `cluster.sh`, which tells them about the cluster.
 
-    ``preparations`` are calls of the platform's shell functions, which run before any service changes.
+    ``checks`` run before anything changes. Swarm prepares the helper and the backups after the nodes' update.
+    Compose starts no service until the volumes of all exist.
     """
     nodes = {each.name: each.node for each in services if each.node}
     variables = {
@@ -266,13 +305,17 @@ def render_scripts(
         "addresses": " ".join(f"{node.name}={format_address(node.http)}" for node in nodes.values()),
         "digests": " ".join(f"{name}={each['labels'][DIGEST_LABEL]}" for name, each in definitions.items()),
     }
-    lines = [
-        *(f"{name}={shlex.quote(value)}" for name, value in variables.items()),
-        "\nprepare_platform() {",
-        *dict.fromkeys(f"    {shlex.join(call)}" for call in preparations),
-        "}\n",
-    ]
-    scripts = {name: name for name in (APPLY_SCRIPT, REVISION_SCRIPT, "fetch-backup.sh", "probe.py")}
-    scripts["platform.sh"] = f"{platform}.sh"
-    files = {name: find_deploy_path(f"apply/{source}").read_bytes() for name, source in scripts.items()}
+    checks = [*checks, ("require_subnet", settings.subnet)]
+    if settings.network:
+        checks.append(("require_network", settings.network))
+    if "ports" not in settings.overrides.get(ServiceKind.BALANCER, {}):
+        checks.append(("require_port", str(settings.port)))
+    functions = {"check_platform": checks, "prepare_nodes": [], "prepare_helper": [], "prepare_backup": []}
+    for each in services:
+        is_late = platform is PlatformName.SWARM and each.kind in (ServiceKind.HELPER, ServiceKind.BACKUP)
+        functions[f"prepare_{each.kind if is_late else 'nodes'}"] += list_preparations(each)
+    lines = [*(f"{name}={shlex.quote(value)}" for name, value in variables.items()), ""]
+    for name, calls in functions.items():
+        lines += [f"{name}() {{", *dict.fromkeys(f"    {shlex.join(call)}" for call in calls or [(":",)]), "}\n"]
+    files = read_shared_scripts(*_SCRIPTS) | {"platform.sh": find_deploy_path(f"apply/{platform}.sh").read_bytes()}
     return files | {"cluster.sh": (GENERATED_NOTICE + "\n".join(lines)).encode()}

@@ -23,12 +23,15 @@ from cluster.directory.platforms.platform import (
     ClusterDescription,
     FileSet,
     NewDeployment,
+    NodeDescription,
     NodeLocation,
     Platform,
     build_node_variables,
     find_deploy_path,
     read_deploy_folder,
+    read_shared_scripts,
 )
+from cluster.directory.platforms.prometheus import render_prometheus_files
 from cluster.directory.platforms.yaml_files import quote_yaml, read_settings
 from swoosh.hashing import compute_file_digest
 
@@ -80,7 +83,7 @@ class Kubernetes(Platform):
         text = (
             f"# Your values for the Helm chart. {_DEFAULTS_FILE} lists all, with their defaults.\n\n"
             f"image:\n  repository: {quote_yaml(repository)}\n  tag: {quote_yaml(tag)}\n"
-            'context: "" # of kubectl; empty means the current one\n'
+            'context: "" # of kubectl; empty means the current one, which apply then insists on\n'
             'namespace: "" # empty means that of the context\n'
             f"endpoint: 127.0.0.1:{HTTP_PORT} # where you reach the cluster: a forwarded port, or the Service\n"
             'persistence: {size: 20Gi, storageClass: ""} # of each node; choose it before the first apply\n'
@@ -109,8 +112,15 @@ class Kubernetes(Platform):
     def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
         self.check_members([node.location for node in cluster.nodes])
         secret_by_purpose = _describe_secrets(cluster)
+        namespace = _read_values(cluster.directory)["namespace"]
+        targets = {
+            each.location.name: (f"{_get_pod_name(each)}.swoosh-members.{namespace}".removesuffix("."), HTTP_PORT)
+            for each in cluster.nodes
+        }
         return {
             **read_deploy_folder("helm", into=""),
+            **read_shared_scripts("place.sh", "check-folder.sh"),
+            **render_prometheus_files(cluster, targets, is_balanced=False),
             "swoosh/alerts.yml": find_deploy_path("prometheus/alerts.yml").read_bytes(),
             "cluster.json": json.dumps({"cluster": _build_chart_input(cluster, secret_by_purpose)}, indent=2).encode(),
             "cluster.sh": _render_script_input(cluster, secret_by_purpose).encode(),
@@ -125,6 +135,10 @@ def _parse_ordinal(node: NodeLocation) -> int:
             f"swoosh-N.swoosh-members:{PEER_PORT}. Move such a cluster with a backup and `swoosh restore`"
         )
     return int(found[1])
+
+
+def _get_pod_name(node: NodeDescription) -> str:
+    return f"swoosh-{_parse_ordinal(node.location)}"
 
 
 def _read_values(directory: Path) -> dict[str, Any]:
@@ -163,7 +177,7 @@ def _describe_secrets(cluster: ClusterDescription) -> dict[str, _Secret]:
         digest = compute_file_digest(part.encode() for part in parts)
         return _Secret(f"swoosh-{purpose}-{digest[-_NAME_SUFFIX_CHARS:]}", tuple(options))
 
-    nodes = {f"swoosh-{_parse_ordinal(node.location)}.": node for node in cluster.nodes}
+    nodes = {f"{_get_pod_name(node)}.": node for node in cluster.nodes}
     names = (f"{prefix}name={node.location.name}" for prefix, node in nodes.items())
     return {
         "config": describe("config", {"": cluster.config}),
@@ -200,6 +214,8 @@ def _render_script_input(cluster: ClusterDescription, secret_by_purpose: Mapping
         "revision": cluster.revision,
         "scheme": "https" if cluster.has_tls else "http",
         "pods": " ".join(f"swoosh-{ordinal}" for ordinal in ordinals),
+        "members": " ".join(f"{_get_pod_name(node)}={node.location.name}" for node in cluster.nodes),
+        "endpoint": values["endpoint"],
         "unused_secrets": ",".join(f"metadata.name!={secret.name}" for secret in secret_by_purpose.values()),
     }
     assignments = "".join(f"{name}={shlex.quote(value)}\n" for name, value in variables.items())

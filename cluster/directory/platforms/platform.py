@@ -31,6 +31,8 @@ REVISION_SCRIPT = "revision.sh"
 
 It must work while all nodes are down, and fail if the platform cannot be asked.
 """
+FAULT_SCRIPT = "fault.sh"
+"""Names the generated script with which `swoosh chaos` lists, causes and undoes the platform's faults."""
 
 
 class PlatformName(StrEnum):
@@ -60,6 +62,7 @@ class NewDeployment:
     """Holds what the user has told `swoosh init --for` or `swoosh convert`."""
 
     directory: Path
+    cluster_id: str
     nodes: tuple[NodeLocation, ...]
     image: str | None
     is_converted: bool = False
@@ -148,10 +151,24 @@ class Platform(ABC):
 
     @abstractmethod
     def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
-        """Return the content of ``GENERATED_FOLDER`` by relative path, with both scripts and without private keys."""
+        """Return the content of ``GENERATED_FOLDER`` by relative path, with the scripts and without private keys."""
 
     def list_balancer_hosts(self, directory: Path, nodes: Sequence[NodeLocation]) -> Sequence[str]:
         """List the machines that are known to have a load balancer at the endpoint's port."""
+        return ()
+
+    def locate_balancers(self, cluster: ClusterDescription) -> dict[str, Address]:
+        """Map each node to a load balancer: that on its own machine, if machines are reached by their names."""
+        nodes = [each.location for each in cluster.nodes]
+        host, port = self.find_endpoint(cluster.directory, nodes)
+        hosts = self.list_balancer_hosts(cluster.directory, nodes)
+        return {
+            node.name: (node.machine if node.machine and {host, node.machine} <= {*hosts} else host, port)
+            for node in nodes
+        }
+
+    def list_warnings(self, cluster: ClusterDescription) -> Sequence[str]:
+        """List what is probably a mistake in ``settings_file``, but must not stop a repair."""
         return ()
 
     def read_named_disks(self, directory: Path) -> Mapping[str, str]:
@@ -199,6 +216,11 @@ def find_deploy_path(name: str) -> Path:
     """Return the file or folder ``name`` of deploy/, which is in this package, or at the top of a source tree."""
     package = Path(__file__).parents[1]
     return (package if is_dir(package / "deploy") else package.parents[1]) / "deploy" / name
+
+
+def read_shared_scripts(*names: str) -> dict[str, bytes]:
+    """Read these files of deploy/apply."""
+    return {name: find_deploy_path(f"apply/{name}").read_bytes() for name in names}
 
 
 def read_deploy_folder(name: str, *, into: str) -> dict[str, bytes]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Literal, NamedTuple
 
@@ -25,10 +26,11 @@ from cluster.directory.platforms.platform import (
     Platform,
     PlatformName,
 )
+from cluster.directory.platforms.prometheus import render_prometheus_files
 from cluster.directory.platforms.yaml_files import quote_yaml, read_settings, render_yaml
 from cluster.security.secret_files import AGE_FILE_SUFFIX
 
-SUBNET = "10.231.0.0/24"
+RELEASED_SUBNET = "10.231.0.0/24"
 _USER = "10001"
 
 
@@ -59,18 +61,19 @@ class Swarm(Platform):
         return docker.locate_container(name, machine)
 
     def list_trusted_proxies(self, deployment: NewDeployment) -> tuple[str, ...]:
-        return (SUBNET,)
+        return (docker.choose_subnet(deployment, RELEASED_SUBNET),)
 
     def render_settings(self, deployment: NewDeployment) -> str:
+        subnet = docker.choose_subnet(deployment, RELEASED_SUBNET)
         host = deployment.nodes[0].machine or "127.0.0.1"
         ports = {node.name: port for port, node in enumerate(deployment.nodes, 8101) if deployment.is_converted}
         return f"""\
-{docker.render_common_settings(deployment, host=host, subnet=SUBNET, released_disks="/var/lib/swoosh")}
+{docker.render_common_settings(deployment, host=host, subnet=subnet, released_disks="/var/lib/swoosh")}
 # Machines by their names in `docker node ls`, as in {{backup: d, helper: d, node-2: e}}. This overrides --at. A node or
 # the backup without a machine gets one from apply, which labels it. Data does not move with its service.
 machines: {{}}
 
-# Ports at which nodes answer on their own machines, for `swoosh chaos` or Prometheus, as in {{node-1: 8101}}.
+# Ports at which nodes answer on their own machines, without the load balancer, as in {{node-1: 8101}}.
 node_ports: {quote_yaml(ports)}
 """
 
@@ -81,6 +84,11 @@ node_ports: {quote_yaml(ports)}
     def list_balancer_hosts(self, directory: Path, nodes: Sequence[NodeLocation]) -> Sequence[str]:
         machines = read_settings(directory / self.settings_file, SwarmSettings).machines
         return [machine for node in nodes if (machine := machines.get(node.name, node.machine))]
+
+    def list_warnings(self, cluster: ClusterDescription) -> Sequence[str]:
+        return docker.list_subnet_warnings(
+            cluster, read_settings(cluster.directory / self.settings_file, SwarmSettings)
+        )
 
     def read_named_disks(self, directory: Path) -> Mapping[str, str]:
         return read_settings(directory / self.settings_file, SwarmSettings).disks
@@ -95,11 +103,18 @@ node_ports: {quote_yaml(ports)}
             cluster, {node.name: node.http for node in nodes}, HTTP_PORT, is_in_docker=True
         )
         services = docker.define_services(cluster, settings, balancer)
-        definitions = {each.name: _define_service(each, settings, machines.get(each.name)) for each in services}
+        definitions = {
+            each.name: _define_service(cluster, each, settings, machines.get(each.name)) for each in services
+        }
         for each in services:
             files[f"stack/{each.name}.yaml"] = render_yaml(_build_stack(each, definitions[each.name], settings))
-        preparations = _list_preparations(services, settings, machines)
-        return files | docker.render_scripts(PlatformName.SWARM, cluster, settings, services, definitions, preparations)
+        taken = " ".join(machines[node.name] for node in nodes if node.name in machines)
+        preparations = partial(_list_preparations, settings, machines, taken)
+        checks = [] if settings.network else [("require_no_other_network",)]
+        files |= render_prometheus_files(cluster, self.locate_balancers(cluster), is_balanced=True)
+        return files | docker.render_scripts(
+            PlatformName.SWARM, cluster, settings, services, definitions, preparations, checks
+        )
 
 
 def _list_files(service: Service, settings: SwarmSettings) -> Iterator[_SwarmFile]:
@@ -120,7 +135,15 @@ def _choose_label(service: Service) -> tuple[str, str] | None:
     return ("swoosh-backup", "true") if service.kind is ServiceKind.BACKUP else None
 
 
-def _define_service(service: Service, settings: SwarmSettings, machine: str | None) -> Definition:
+def _has_own_balancer_layout(settings: SwarmSettings) -> bool:
+    """Return whether the user sets the load balancer's ports or replicas, which build on Swarm's routing mesh."""
+    own = settings.overrides.get(ServiceKind.BALANCER, {})
+    return "ports" in own or "replicas" in (own.get("deploy") or ())
+
+
+def _define_service(
+    cluster: ClusterDescription, service: Service, settings: SwarmSettings, machine: str | None
+) -> Definition:
     deploy: Definition = {
         "labels": {"swoosh.kind": service.kind},
         "restart_policy": {"condition": "any", "delay": "2s"},
@@ -128,7 +151,15 @@ def _define_service(service: Service, settings: SwarmSettings, machine: str | No
     own: Definition = {"networks": {"clients": {}}, "deploy": deploy}
     if service.kind is ServiceKind.BALANCER:
         own["networks"]["nodes"] = {}
-        deploy |= {"replicas": 2, "update_config": {"order": "start-first"}}
+        if settings.network:
+            own["networks"]["clients"] = docker.define_balancer_alias(cluster)
+        if _has_own_balancer_layout(settings):
+            deploy |= {"mode": "replicated", "replicas": 2, "update_config": {"order": "start-first"}}
+        else:
+            # Each machine answers by itself, since only a manager could replace the load balancer of a lost one.
+            own["ports"] = [{"target": HTTP_PORT, "published": settings.port, "mode": "host"}]
+            update = {"order": "stop-first", "failure_action": "rollback"}
+            deploy |= {"mode": "global", "endpoint_mode": "dnsrr", "update_config": update}
     else:
         # Two containers must never share a store. A virtual IP would silently drop connections that are idle.
         deploy |= {"replicas": 1, "update_config": {"order": "stop-first"}, "endpoint_mode": "dnsrr"}
@@ -159,18 +190,14 @@ def _build_stack(service: Service, definition: Definition, settings: SwarmSettin
 
 
 def _list_preparations(
-    services: Sequence[Service], settings: SwarmSettings, machines: Mapping[str, str]
-) -> Iterator[Sequence[str]]:
-    yield ("require_network", settings.network) if settings.network else ("require_no_other_network",)
-    taken = " ".join(machines[each.name] for each in services if each.node and each.name in machines)
-    for service in services:
-        if service.name in machines:
-            yield "require_machine", machines[service.name], service.name
-        elif label := _choose_label(service):
-            yield "label_machine", "=".join(label), service.name, taken
-    for service in services:
-        for file in _list_files(service, settings):
-            yield "create_file", file.kind, file.name, file.command
+    settings: SwarmSettings, machines: Mapping[str, str], taken: str, service: Service
+) -> docker.ShellCalls:
+    if service.name in machines:
+        yield "require_machine", machines[service.name], service.name
+    elif label := _choose_label(service):
+        yield "label_machine", "=".join(label), service.name, taken
+    for file in _list_files(service, settings):
+        yield "create_file", file.kind, file.name, file.command
 
 
 PLATFORM = Swarm()

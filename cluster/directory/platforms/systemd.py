@@ -30,10 +30,11 @@ from cluster.directory.platforms.platform import (
     Platform,
     build_client_variables,
     build_node_variables,
-    find_deploy_path,
     read_deploy_folder,
+    read_shared_scripts,
     render_converted_disks,
 )
+from cluster.directory.platforms.prometheus import render_prometheus_files
 from cluster.directory.platforms.wheel import pack_wheel, render_constraints
 from cluster.directory.platforms.yaml_files import quote_yaml, read_settings, render_yaml
 
@@ -123,7 +124,8 @@ all:
       helpers: {quote_yaml(machines[-1:])}
       helper_options: [--sandbox, strict]
 
-      # These keep nightly backups in /var/lib/swoosh-backup. Best is a machine that has no node.
+      # These keep nightly backups in /var/lib/swoosh-backup, where you may mount a disk.
+      # Best is a machine without a node.
       backups: {quote_yaml(machines[-1:])}
 
       # A node's data is in /var/lib/swoosh/CLUSTER_ID/NODE, unless you name a folder that belongs to the user swoosh,
@@ -159,6 +161,7 @@ all:
             "cluster_revision": cluster.revision,
             "cluster_id": cluster.cluster_id,
             "cluster_addresses": [f"{name}={format_address(address)}" for name, address in addresses.items()],
+            "cluster_port": settings.port,
             "cluster_wheel": wheel,
             "cluster_release": release,
             "cluster_warnings": list(_list_warnings(cluster, settings)),
@@ -172,7 +175,8 @@ all:
             **read_deploy_folder("ansible", into="."),
             **{f"units/{name}": text for name, text in units.items()},
             **{f"drop-ins/{each.name}.conf": "\n".join(["[Service]", *each.lines, ""]).encode() for each in services},
-            "probe.py": find_deploy_path("apply/probe.py").read_bytes(),
+            **read_shared_scripts("probe.py", "check-folder.sh"),
+            **render_prometheus_files(cluster, self.locate_balancers(cluster), is_balanced=True),
             "inventory.yaml": render_yaml({"all": {"vars": variables, "children": groups}}),
         }
 

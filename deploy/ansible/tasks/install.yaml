@@ -29,6 +29,10 @@
 - name: Install the release
   when: cluster_release ~ '/installed' not in present.stdout_lines
   block:
+    - name: Check that systemd has version 251 or newer, in which units can name their credentials
+      ansible.builtin.shell: systemctl --version | awk 'NR == 1 { print; exit $2 < 251 }'
+      changed_when: false
+
     - name: Find the package manager
       ansible.builtin.setup:
         gather_subset: ["!all", "!min", pkg_mgr]

@@ -1,6 +1,6 @@
 # The defaults. Set your own values in values.yaml at the top of the cluster's directory, and run `apply`.
 
-context: "" # of kubectl; empty means the current one
+context: "" # of kubectl; empty means the current one, which apply then insists on
 namespace: "" # empty means that of the context
 endpoint: 127.0.0.1:8080 # where your workstation reaches the cluster: a forwarded port, or the Service
 

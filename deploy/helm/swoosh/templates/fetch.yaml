@@ -1,14 +1,18 @@
 {{- with .Values.fetch }}
-# Not part of the release: fetch.sh runs this pod while it copies from a volume.
+# Not part of the release: fetch.sh runs this pod while it copies from a volume, and apply.sh to try writing a backup.
 apiVersion: v1
 kind: Pod
 metadata:
-  name: swoosh-fetch
+  name: {{ .name | default "swoosh-fetch" }}
   labels: {{ merge (include "swoosh.labels" "swoosh-fetch" | fromYaml) $.Values.backup.podLabels | toJson }}
   annotations: {{ toJson $.Values.backup.podAnnotations }}
 spec:
   {{- include "swoosh.pod" $ | nindent 2 }}
+  {{- if .writable }}
+  {{- include "swoosh.placement" $.Values.backup | nindent 2 }}
+  {{- else }}
   tolerations: {{ concat $.Values.tolerations $.Values.backup.tolerations | default list | toJson }}
+  {{- end }}
   restartPolicy: Never
   terminationGracePeriodSeconds: 1
   containers:
@@ -16,7 +20,7 @@ spec:
       image: {{ include "swoosh.image" $ | quote }}
       {{- include "swoosh.container" $ | nindent 6 }}
       command: [sleep, "21600"]
-      volumeMounts: [{name: volume, mountPath: /volume, readOnly: true}]
+      volumeMounts: [{name: volume, mountPath: /volume, readOnly: {{ not .writable }}}]
       resources: {{ toJson $.Values.backup.resources }}
   volumes:
     - name: volume

@@ -1,0 +1,143 @@
+"""Runs clusters with TLS under the real Compose, Swarm and systemd, on the machines of machines.sh."""
+
+import json
+import os
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from chaos.scratch_user import TEST_TOOLS
+from tests.helpers.needs import needs
+from tests.helpers.source_tree import ROOT
+
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.timeout(7200),
+    pytest.mark.needs_root,
+    needs("systemd-nspawn", "mmdebstrap", "ip", "ssh-keygen", "pip"),
+]
+IMAGE = "--image registry.example/swoosh:1"
+ADD_TLS = r"""
+openssl req -quiet -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout ca.key -out ca.crt
+openssl req -quiet -x509 -newkey rsa:2048 -nodes -subj /CN=s -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key \
+    -addext subjectAltName=DNS:swoosh.example -addext basicConstraints=CA:FALSE
+cat tls.crt ca.crt > c/config/tls.crt
+swoosh keys seal tls.key --into c
+sed -i '/^\[http\]/a tls_certificate = "tls.crt"\ntls_key = "tls.key.age"\nplain_http = "nobody"' c/config/swoosh.toml
+"""
+ADD_TOKEN = """
+swoosh identity token --cluster c > c/keys/prometheus.token
+swoosh prepare c
+"""
+
+
+def control(verb, *words, code=0):
+    done = subprocess.run(
+        ["bash", "tests/deploy/machines.sh", verb, TEST_TOOLS / "machines", *words],
+        cwd=ROOT,
+        env=os.environ | {"PATH": f"{os.environ['PATH']}:{Path(sys.executable).parent}"},
+        input="",
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+    )
+    print("$", verb, *words, f"\n{done.stdout}", flush=True)
+    assert done.returncode == code
+    return done.stdout
+
+
+def run(machine, script, code=0):
+    return control("run", machine, "sh", "-ec", script, code=code)
+
+
+def check_monitoring_and_chaos(machine):
+    run(machine, ADD_TOKEN)
+    run(machine, "systemd-run --unit scrape prometheus --config.file /root/c/generated/prometheus/prometheus.yml")
+    query = "curl -s --retry 30 --retry-all-errors --retry-delay 1 -f localhost:9090/api/v1/query -d query=up==1"
+    deadline = time.monotonic() + 120
+    while len(json.loads(run(machine, query))["data"]["result"]) < 3:
+        assert time.monotonic() < deadline
+        time.sleep(5)
+    run(machine, "systemctl stop scrape")
+    assert "add --yes" in run(machine, "swoosh chaos --cluster c", code=3)
+    assert "pause node-" in run(machine, "swoosh chaos --cluster c --yes")
+
+
+def check_compose():
+    run("m0", f"swoosh init c --for compose {IMAGE}; {ADD_TLS} mkdir /backups")
+    run("m0", "sed -i 's|^disks: .*|disks: {backup: /backups}|' c/docker.yaml")
+    assert "Permission denied" in run("m0", "c/apply", code=1)
+    run("m0", "swoosh bootstrap c; chown 10001 /backups; c/apply; docker restart swoosh-backup-1")
+    check_monitoring_and_chaos("m0")
+
+
+def check_rehearsal_under_compose():
+    run("m0", "sh c/generated/fetch.sh backup fetched.tar.gz; cp -a c copy")
+    run("m0", "sed -i 's/^name: .*/name: copy/; s/^port: .*/port: 8801/' copy/docker.yaml; swoosh prepare copy")
+    run("m0", "swoosh restore copy fetched.tar.gz --yes")
+    assert "apply --move" in run("m0", "copy/apply", code=1)
+    assert "overlaps the network swoosh_nodes" in run("m0", "copy/apply --move", code=1)
+    run("m0", "sed -i 's|10[0-9.]*/24|10.99.0.0/24|' copy/docker.yaml copy/config/swoosh.toml")
+    run("m0", "copy/apply --move; swoosh bootstrap copy; swoosh status --cluster copy; swoosh status --cluster c")
+    run("m0", "sed -i 's/^port: .*/port: 8800/' copy/docker.yaml")
+    assert "cannot be used" in run("m0", "copy/apply", code=1)
+    assert "127.0.0.1:8801" in run("m0", "swoosh projects --cluster copy")
+    run("m0", "docker compose -p copy down; docker compose -p swoosh down")
+
+
+def start_swarm():
+    join = "ssh $m docker swarm join --token $(docker swarm join-token -q worker) m1:2377"
+    run("m1", f"docker swarm init; for m in m2 m3; do {join}; done; docker network create -d overlay chorus_net")
+    run("m1", f"swoosh init c --for swarm {IMAGE} --at m1 --at m2 --at m3; {ADD_TLS}")
+    run("m1", "sed -i 's/^network: .*/network: chorus_net/' c/docker.yaml")
+
+
+def check_swarm():
+    run("m1", "c/apply; swoosh bootstrap c")
+    check_monitoring_and_chaos("m1")
+    run("m1", f"swoosh init staging --for swarm {IMAGE}; sed -i 's/^name: .*/name: staging/' staging/docker.yaml")
+    run("m1", "sed -i 's|10[0-9.]*/24|10.99.0.0/24|' staging/docker.yaml staging/config/swoosh.toml")
+    assert "swoosh_swoosh publishes the port" in run("m1", "staging/apply", code=1)
+    run("m1", "sed -i 's/^network: .*/network: chorus_net/' staging/docker.yaml")
+    assert "callers there reach either" in run("m1", "staging/apply", code=1)
+
+
+def check_loss_of_the_only_manager():
+    run("m1", "scp -qr c m0:swarm")
+    control("off", "m1")
+    run("m0", """swoosh propose PROJECT_CREATED --project p --inputs '{"brief": "b"}' --cluster swarm --timeout 60""")
+    control("on", "m1")
+    run("m0", "until ssh m1 docker stack rm swoosh; do sleep 2; done")
+    for machine in ("m1", "m2", "m3"):
+        run(machine, "docker swarm leave --force; docker ps -q | xargs -r docker kill || true")
+
+
+def check_systemd():
+    run("m3", "mkdir /var/lib/swoosh-backup; mount -t tmpfs -o ro tmpfs /var/lib/swoosh-backup")
+    run("m2", f"swoosh init c --for systemd --at m1 --at m2 --at m3; {ADD_TLS}")
+    run("m2", "sed -i 's/helper_options: .*/helper_options: []/' c/inventory.yaml")  # bubblewrap needs a real machine
+    assert "a backup can be written" in run("m2", "c/apply", code=2).rpartition("fatal: [m3]")[0].rpartition("TASK")[2]
+    run("m3", "mount -o remount,rw /var/lib/swoosh-backup")
+    run("m2", "swoosh bootstrap c; c/apply")
+    run("m3", "systemctl start swoosh-backup; ls /var/lib/swoosh-backup/*/*.tar.gz")
+    check_monitoring_and_chaos("m2")
+
+
+def test_each_platform_is_monitored_and_survives_faults_and_mistakes():
+    """This is one test, since there is one set of machines."""
+    control("down")
+    try:
+        for verb in ("up", "install", "image"):
+            control(verb)
+        check_compose()
+        check_rehearsal_under_compose()
+        start_swarm()
+        check_swarm()
+        check_loss_of_the_only_manager()
+        check_systemd()
+    finally:
+        control("down")
