@@ -3110,6 +3110,14 @@ components:
           properties:
             state: {enum: [finished, never, unknown], description: "Unknown before statechart 9"}
             age_s: {type: integer, description: "Its age in seconds. With `never`, the cluster's age. With `unknown`, the time since this node started or sent a backup"}
+            failure:
+              type: object
+              description: "Only if a later backup has failed (BACKUP_FAILED)"
+              required: [reason, age_s]
+              properties:
+                reason: {type: string, description: "The error, if the caller may read all projects"}
+                age_s: {type: integer, description: "How many seconds ago it was reported"}
+              additionalProperties: false
           additionalProperties: false
         near_limits:
           type: array

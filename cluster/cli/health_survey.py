@@ -18,7 +18,7 @@ from cluster.cli.connection import CommandConnection, preload_http_library
 from cluster.cli.formatting import shorten_hash
 from cluster.cli.member_transport import direct_to_node
 from cluster.cli.queries import PROJECTS_PER_PAGE
-from cluster.cli.reminders import iter_limit_warnings
+from cluster.cli.reminders import iter_backup_failure, iter_limit_warnings
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, ClientError, Policy, Rejected, dns
 from swoosh.client.endpoints import describe_other_cluster
@@ -169,6 +169,7 @@ class ClusterHealthSurvey:
         yield from self.describe_bootstrap_differences()
         yield from self.describe_member_changes()
         yield from self.describe_setting_differences()
+        yield from iter_backup_failure(self.reports.values())
         yield from iter_limit_warnings(self.reports.values())
         if self._has_outdated_active_chart():
             yield (

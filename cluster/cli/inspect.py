@@ -35,7 +35,7 @@ from cluster.cli.project_status import (
     summarize_wait_reasons,
 )
 from cluster.cli.queries import iter_project_rows, resolve_log_position
-from cluster.cli.reminders import iter_reminder_lines
+from cluster.cli.reminders import iter_backup_failure, iter_reminder_lines
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
@@ -168,7 +168,12 @@ def health(connection: CommandConnection, project: str) -> None:
     for node, report in sorted(found.reports.items()):
         if report.get("reason"):
             print_message(f"{node}: {report['reason']}")
-    for remark in (*found.unasked.values(), *found.describe_member_changes(), *found.describe_setting_differences()):
+    for remark in (
+        *found.unasked.values(),
+        *found.describe_member_changes(),
+        *found.describe_setting_differences(),
+        *iter_backup_failure(found.reports.values()),
+    ):
         print_message(remark)
     newest = max(found.reports.values(), key=lambda report: int(report["consensus"]["last_applied"]), default={})
     if (state := parse_project_status(newest)) and (

@@ -38,10 +38,18 @@ def print_message(text: str) -> None:
     click.echo(text_file.replace_unprintable(text).expandtabs(), err=True)
 
 
+class CommandFailed(click.exceptions.Exit):
+    """Ends a command whose ``error`` has been printed."""
+
+    def __init__(self, error: str, code: int) -> None:
+        super().__init__(code)
+        self.error = error
+
+
 def exit_with_error(text: str, code: int = 1) -> NoReturn:
     """Print an error and exit."""
     _create_stderr_console().print(to_plain_text(f"swoosh: {text}"), style="red")
-    raise click.exceptions.Exit(code)
+    raise CommandFailed(text, code)
 
 
 def exit_if_nothing_to_check(found: Sized, what: str, code: int = 1) -> None:

@@ -45,6 +45,12 @@ def iter_reminder_lines(reports: _Reports) -> Iterator[str]:
         )
 
 
+def iter_backup_failure(reports: _Reports) -> Iterator[str]:
+    """Yield a warning if a backup has failed since the last finished one."""
+    if failure := (_get_newest(reports, "backup") or {}).get("failure"):
+        yield f"A backup FAILED {duration_text(max(failure['age_s'], 1) * 1000)} ago: {failure['reason']}"
+
+
 def iter_limit_warnings(reports: _Reports) -> Iterator[str]:
     """Yield a warning for each limit that is nearly or fully used."""
     for usage in _get_newest(reports, "near_limits") or ():

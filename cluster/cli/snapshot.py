@@ -8,6 +8,7 @@ existing node is never restored to a backup.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import suppress
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any
@@ -26,7 +27,7 @@ from cluster.cli.health_survey import (
     fetch_health_of_endpoints,
     fetch_health_of_members,
 )
-from cluster.cli.messages import exit_with_error, print_message, show_transfer_progress
+from cluster.cli.messages import CommandFailed, exit_with_error, print_message, show_transfer_progress
 from cluster.cli.options import EXISTING_FILE, add_unsupported_command
 from cluster.cli.output import output_option, print_json, print_table
 from cluster.cli.project_options import create_key_option
@@ -48,7 +49,7 @@ from swoosh.client.transport import (
 from swoosh.errors import CorruptDataError
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
-from swoosh.regions.backups import BACKUP_FINISHED
+from swoosh.regions.backups import BACKUP_FAILED, BACKUP_FINISHED, FAILURE_REASON_CHARS_MAX
 
 POLL_INTERVAL_SECONDS = 0.5
 SNAPSHOT_TIMEOUT_SECONDS = 10 * MIN_INTERVAL_SECONDS
@@ -61,6 +62,8 @@ DOWNLOAD_IDLE_TIMEOUT_SECONDS = 600.0
 
 It is long, because the node reads every new file of the snapshot once before it sends the first byte.
 """
+FAILURE_REPORT_INTERVAL_SECONDS = 3600
+"""A failing job repeats itself every few minutes, and the cluster keeps each report for good."""
 DOWNLOAD_CHUNK_BYTES = 1 << 20
 SNAPSHOT_COLUMNS = ("NODE", "INDEX", "TERM", "HLC", "CLUSTER-HASH")
 
@@ -88,7 +91,8 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
     directory, the backup in it is named after the cluster and the log index. A FILE that ends with / is a directory,
     and is created if it is missing.
 
-    The backup is verified, and then reported to the cluster, so that `swoosh status` shows its age.
+    The backup is verified, and then reported to the cluster, so that `swoosh status` shows its age. With --keep, as
+    in a nightly job, a failure is reported too.
 
     It is taken now, or once the minimum interval since the last one has passed; --timeout does not limit that.
     """
@@ -99,6 +103,15 @@ def save(connection: CommandConnection, file: str | None, keep: int | None, key:
         listing = run_async_command(_request_snapshot(connection, key, report, wait=wait))
         _print_snapshot_listings(connection, listing, [listing])
         return
+    try:
+        _save_and_prune(connection, file, keep, key)
+    except CommandFailed as failure:
+        if keep:
+            run_async_command(_report_failed_backup(connection, key, failure.error))
+        raise
+
+
+def _save_and_prune(connection: CommandConnection, file: str, keep: int | None, key: Key) -> None:
     place = Path(file)
     if file.endswith("/"):
         with exit_on_storage_error():
@@ -215,6 +228,23 @@ async def _report_finished_backup(connection: CommandConnection, key: Key, conte
                 return
             problem = str(outcome)
     print_message(f"The backup is complete, but `swoosh status` may not show it: {problem}")
+
+
+async def _report_failed_backup(connection: CommandConnection, key: Key, error: str) -> None:
+    """Tell the cluster why a backup has failed, if it has a leader to tell."""
+    found = await fetch_health_of_endpoints(connection.endpoints, connection.timeout, cluster_id=connection.cluster_id)
+    known = [each.get("backup", {}).get("failure") for each in found.reports.values()]
+    if not found.leader or any(each and each["age_s"] < FAILURE_REPORT_INTERVAL_SECONDS for each in known):
+        return
+    reason = error if len(error) <= FAILURE_REASON_CHARS_MAX else f"{error[: FAILURE_REASON_CHARS_MAX - 1]}…"
+    async with connection.create_client(key) as client:
+        with suppress(answers.ClientError):
+            outcome = await client.propose(
+                BACKUP_FAILED, project=CLUSTER, inputs={"reason": reason}, on_stale="resubmit"
+            )
+            if isinstance(outcome, answers.Accepted):
+                return
+    print_message("`swoosh status` may not show this failure.")
 
 
 async def download_backup(url: str, node: str, order: bytes, file: Path) -> None:

@@ -130,7 +130,7 @@ async def get_health(request: web.Request) -> web.Response:
             "certificate_until": None if node.certificate is None else node.certificate.expires_at,
             "caller_certificate_until": get_caller_certificate_expiry(node),
             "license_until": _get_license_expiry(node),
-            "backup": node.reminders.describe_last_backup(),
+            "backup": node.reminders.describe_last_backup(with_reason=scope.is_all),
             "near_limits": node.reminders.list_near_limits(with_signers=scope.is_all),
         }
     )
@@ -273,6 +273,7 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
         caller_certificate_seconds_left=_compute_seconds_until_expiry(node, get_caller_certificate_expiry(node)),
         log_writes_dropped=logs.get_dropped_write_count(),
         backup_age_s=node.reminders.describe_last_backup().age_s,
+        has_backup_failed=node.reminders.describe_last_backup().failure is not None,
         limits_used={each.name: each.ratio for each in node.reminders.list_limit_usage()},
         is_license_active=node.license.is_active(),
         license_seconds_left=_compute_seconds_until_expiry(node, _get_license_expiry(node)),

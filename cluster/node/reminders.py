@@ -28,11 +28,20 @@ class BackupState(StrEnum):
     """The active statechart records no backups."""
 
 
-class BackupStatus(msgspec.Struct, frozen=True):
+class BackupFailureStatus(msgspec.Struct, frozen=True):
+    """Says why a backup has failed, and how long ago."""
+
+    reason: str
+    age_s: int
+
+
+class BackupStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     """Describes the last backup. Without one, ``age_s`` is the age of the cluster."""
 
     state: BackupState
     age_s: int
+    failure: BackupFailureStatus | None = None
+    """Is set if a later one has failed."""
 
 
 class LimitUsage(msgspec.Struct, frozen=True):
@@ -59,16 +68,27 @@ class Reminders:
         """Remember that this node has sent a whole backup, which is all that is known before statechart 9."""
         self._backup_sent_at = self._clock.monotonic()
 
-    def describe_last_backup(self) -> BackupStatus:
+    def describe_last_backup(self, *, with_reason: bool = True) -> BackupStatus:
         """Describe this cluster's last finished backup. Those of a cluster from which it was restored do not count."""
         if self._machine.chart.cluster.find_transition(BACKUP_FINISHED) is None:
             return BackupStatus(BackupState.UNKNOWN, int(self._clock.monotonic() - self._backup_sent_at))
-        last = self._machine.registry.cluster.settings.last_backup
+        settings = self._machine.registry.cluster.settings
+        last, failed, failure = settings.last_backup, settings.failed_backup, None
         if last is msgspec.UNSET or last.cluster_id != self._machine.cluster_id:
             state, since_ms = BackupState.NEVER, self._created_ms
         else:
             state, since_ms = BackupState.FINISHED, last.finished_ms
-        return BackupStatus(state, max(0, self._clock.wall_us() // 1000 - since_ms) // 1000)
+        if (
+            failed is not msgspec.UNSET
+            and failed.cluster_id == self._machine.cluster_id
+            and failed.failed_ms > since_ms
+        ):
+            reason = failed.reason if with_reason else "a key for all projects shows the cause"
+            failure = BackupFailureStatus(reason, self._compute_age_s(failed.failed_ms))
+        return BackupStatus(state, self._compute_age_s(since_ms), failure)
+
+    def _compute_age_s(self, since_ms: int) -> int:
+        return max(0, self._clock.wall_us() // 1000 - since_ms) // 1000
 
     def list_limit_usage(self) -> list[LimitUsage]:
         """List the usage of each limit. For projects, that is the usage of the key that has created the most."""

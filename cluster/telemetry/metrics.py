@@ -99,6 +99,7 @@ class Gauges(NamedTuple):
     caller_certificate_seconds_left: float | None = None
     log_writes_dropped: int = 0
     backup_age_s: float = 0.0
+    has_backup_failed: bool = False
     limits_used: Mapping[str, float] = {}
     is_license_active: bool = False
     license_seconds_left: float | None = None
@@ -396,6 +397,11 @@ def _build_reminder_metrics(now: Gauges) -> Iterator[Metric]:
             "swoosh_backup_age_seconds",
             "Time since the cluster's last finished backup, or its creation",
             now.backup_age_s,
+        ),
+        (
+            "swoosh_backup_failed",
+            "1 if a scheduled backup has failed since the last finished one",
+            now.has_backup_failed,
         ),
         (
             "swoosh_certificate_left_seconds",

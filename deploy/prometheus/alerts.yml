@@ -198,6 +198,12 @@ groups:
         annotations:
           summary: No backup has finished for {{ $value | humanizeDuration }}.
           runbook: docs/troubleshooting.md#a-backup-is-overdue
+      - alert: SwooshBackupFailed
+        expr: max by (job) (swoosh_backup_failed) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup has failed, and swoosh status shows why.
+          runbook: docs/troubleshooting.md#a-backup-is-overdue
       - alert: SwooshLimitNear
         expr: max by (job, limit) (swoosh_limit_used_ratio) >= 0.8
         labels: {severity: warning}

@@ -66,6 +66,22 @@ async def test_status_shows_only_a_backup_that_passed_its_check(keeper):
     assert " s ago\n" in (await keeper.run("status")).stdout
 
 
+async def test_a_failed_nightly_backup_shows_with_its_cause_until_one_finishes(keeper):
+    Path("file").touch()
+    await save(keeper, "file/backups/")
+    assert keeper.desk.reminders.describe_last_backup().failure is None, "a person has seen this one"
+    indexes = set()
+    for _ in range(2):
+        assert (await save(keeper, "file/backups/", "--keep", "14")).exit_code == 1
+        indexes.add(keeper.desk.machine.position.index)
+    assert len(indexes) == 1, "a retry adds no record"
+    for command in ("status", "health"):
+        assert "s ago: [Errno 20] Not a directory: 'file/backups'" in (await keeper.run(command)).stderr
+    assert "file/" not in keeper.desk.reminders.describe_last_backup(with_reason=False).failure.reason
+    await save(keeper, "backups/", "--keep", "14")
+    assert "FAILED" not in (await keeper.run("status")).output
+
+
 async def test_an_unchanged_backup_is_checked_again(keeper):
     await save(keeper, "backups/")
     [saved] = Path("backups").iterdir()

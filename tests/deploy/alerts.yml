@@ -27,6 +27,7 @@ tests:
       - {series: 'swoosh_peer_forwardable{job="swoosh", instance="a", peer="b"}', values: 1x200}
       - {series: 'swoosh_settings_differ{job="swoosh", instance="a", setting="whoosh.tokens"}', values: 0x200}
       - {series: 'swoosh_outbound_left_seconds{job="swoosh", instance="a"}', values: 90000x200}
+      - {series: 'swoosh_backup_failed{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_quarantine_total{job="swoosh", instance="a"}', values: 4x200}
       - {series: 'swoosh_outbox_oldest_seconds{job="swoosh", instance="a", sink="bubble"}', values: 2x200}
       - {series: 'swoosh_backup_age_seconds{job="swoosh", instance="a"}', values: 900000x200}
@@ -125,6 +126,7 @@ tests:
       - {series: 'swoosh_quarantine_total{job="swoosh", instance="a"}', values: 0+1x200}
       - {series: 'swoosh_outbox_oldest_seconds{job="swoosh", instance="a", sink="bubble"}', values: 900x200}
       - {series: 'swoosh_backup_age_seconds{job="swoosh", instance="a"}', values: 94000x200}
+      - {series: 'swoosh_backup_failed{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_limit_used_ratio{job="swoosh", instance="a", limit="identities"}', values: 0.8x200}
       - {series: 'swoosh_license_left_seconds{job="swoosh", instance="a"}', values: 2500000x200}
       - {series: 'swoosh_license_active{job="swoosh", instance="a"}', values: 0x200}
@@ -156,6 +158,7 @@ tests:
           - {labels: '{alertname="SwooshLicenseEnds"}', value: 1}
           - {labels: '{alertname="SwooshQuarantine"}', value: 1}
           - {labels: '{alertname="SwooshBackupOld"}', value: 1}
+          - {labels: '{alertname="SwooshBackupFailed"}', value: 1}
           - {labels: '{alertname="SwooshLimitNear"}', value: 1}
           - {labels: '{alertname="SwooshLicenseExpires"}', value: 1}
           - {labels: '{alertname="SwooshLicenseNotActive"}', value: 1}

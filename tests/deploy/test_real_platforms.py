@@ -56,7 +56,7 @@ def run(machine, script, code=0):
 
 def check_monitoring_and_chaos(machine):
     run(machine, ADD_TOKEN)
-    run(machine, "systemd-run --unit scrape prometheus --config.file /root/c/generated/prometheus/prometheus.yml")
+    run(machine, "systemd-run --unit scrape prometheus --config.file $PWD/c/generated/prometheus/prometheus.yml")
     query = "curl -s --retry 30 --retry-all-errors --retry-delay 1 -f localhost:9090/api/v1/query -d query=up==1"
     deadline = time.monotonic() + 120
     while len(json.loads(run(machine, query))["data"]["result"]) < 3:
