@@ -54,8 +54,11 @@
             printf '%s\n' '[Service]' DynamicUser=no User=swoosh-backup PrivateTmp=yes NoNewPrivileges=yes RestrictSUIDSGID=yes > $drop_in
             systemctl daemon-reload
           fi
-          systemd-run --wait --pipe --collect -p User=swoosh-backup -p DynamicUser=$([ -e $drop_in ] && echo no || echo yes) \
-            -p StateDirectory=swoosh-backup -p StateDirectoryMode=0700 sh -s $folder/{{ cluster_id }}
+          systemd-run --unit swoosh-backup-check --wait --pipe --collect \
+            -p User=swoosh-backup -p DynamicUser=$([ -e $drop_in ] && echo no || echo yes) \
+            -p StateDirectory=swoosh-backup -p StateDirectoryMode=0700 sh -s $folder/{{ cluster_id }} && exit
+          journalctl --unit swoosh-backup-check --lines 5 --output cat
+          exit 1
         stdin: "{{ lookup('file', 'check-folder.sh') }}"
       changed_when: false
       when: inventory_hostname in swoosh.backups

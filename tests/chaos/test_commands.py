@@ -40,7 +40,7 @@ async def kill(record, commands, to=FaultTarget.LEADER):
 
 
 async def test_the_undo_is_on_disk_before_the_fault_begins(record, tmp_path):
-    cause = f'grep "touch undone" {record.path}; echo "$CHAOS_NODE|$CHAOS_HOST|$CHAOS_OTHER_HOSTS" >told'
+    cause = f'grep "touch undone" "{record.path}"; echo "$CHAOS_NODE|$CHAOS_HOST|$CHAOS_OTHER_HOSTS" >told'
     [fault] = await kill(record, FaultCommands(cause, "touch undone"))
     assert (tmp_path / "told").read_text() == "a; touch injected|a.example|b.example c.example\n"
     assert (tmp_path / "undone").exists() and not record.path.exists() and not (tmp_path / "injected").exists()

@@ -101,8 +101,8 @@ def test_the_load_balancer_has_the_same_error_answers_as_a_node(name: str, answe
 def test_nginx_accepts_the_configuration_that_copies_requests(tmp_path: Path) -> None:
     """`tests/system/test_shadow.py` also runs it."""
     main, text = tmp_path / "nginx.conf", (DEPLOY / "nginx" / "mirror.conf").read_text()
-    folders = "".join(f"{kind}_temp_path {tmp_path};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-    main.write_text(f"pid {tmp_path}/pid; events {{}} http {{ access_log off; {folders} include mirror.conf; }}")
+    folders = "".join(f"{kind}_temp_path .;" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    main.write_text(f"pid pid; events {{}} http {{ access_log off; {folders} include mirror.conf; }}")
     for written, code in ((text, 0), (text.replace("mirror /copy", "miror /copy"), 1)):
         (tmp_path / "mirror.conf").write_text(written)
         checked = run("nginx", "-t", "-p", tmp_path, "-c", main, "-g", "error_log stderr;")

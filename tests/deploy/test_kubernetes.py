@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 from base64 import b64decode
@@ -125,14 +126,16 @@ def test_only_the_lost_node_gets_a_new_store_and_only_once(folder: Path, objects
     nodes = patched(folder, objects["StatefulSet", "swoosh"], "new-disk.yaml")
     shell, options, script = nodes["spec"]["template"]["spec"]["containers"][0]["command"]
     shutil.copytree(folder / "cluster", tmp_path / "cluster")
-    (tmp_path / "swoosh").write_text('#!/bin/sh\necho "$@"\n')
+    (tmp_path / "swoosh").write_text('#!/bin/sh\nprintf "%s\\n" "$@"\n')
     (tmp_path / "swoosh").chmod(0o755)
 
     def replaces(number: int) -> bool:
         home = tmp_path / "cluster" / f"node-{number}"
         told = {**os.environ, "POD": f"swoosh-{number}", "PATH": f"{tmp_path}:{os.environ['PATH']}"}
-        command = [shell, options, script.replace("/app/data", str(home))]
-        said = subprocess.run(command, env=told, capture_output=True, text=True, timeout=60, check=True).stdout.split()
+        command = [shell, options, script.replace("/app/data", shlex.quote(str(home)))]
+        said = subprocess.run(
+            command, env=told, capture_output=True, text=True, timeout=60, check=True
+        ).stdout.splitlines()
         assert said[:3] == ["serve", "--config", str(home / "swoosh.toml")] and said[3:] in ([], ["--rejoin"])
         if said[3:]:
             found = config.load_config(home / "swoosh.toml", {})
@@ -157,7 +160,7 @@ def test_a_restored_node_takes_the_place_of_the_old_one_once(folder: Path, objec
         ["tar", "-cz", "-C", str(folder / "cluster" / "node-1"), "."], capture_output=True, check=True
     )
     for pod in (with_node, empty, with_node):
-        receive = sending.replace("/disk", str(pod.disk))
+        receive = sending.replace("/disk", shlex.quote(str(pod.disk)))
         subprocess.run(["sh", "-euc", receive], input=packed.stdout, timeout=60, check=True)
         assert pod.starts() and pod.starts(), "a pod that starts again waits for nothing"
         assert (pod.disk / "node" / "store").is_dir() and not (pod.disk / "node" / "old").exists()
@@ -175,8 +178,10 @@ class Pod:
         disk.mkdir()
 
     def starts(self, script: str = "") -> bool:
-        told = {**os.environ, "POD": self.name}
-        work = (script or self._script).replace("/disk", str(self.disk)).replace("/first-start", str(self._seeds))
+        told = {**os.environ, "POD": self.name, "SEEDS": str(self._seeds)}
+        work = (
+            (script or self._script).replace("/disk", shlex.quote(str(self.disk))).replace("/first-start", "${SEEDS}")
+        )
         done = subprocess.run(["sh", "-euc", work], env=told, capture_output=True, timeout=60, check=False)
         return done.returncode == 0
 
