@@ -106,7 +106,7 @@ class _TargetCluster:
 @click.option(
     "--commands", type=EXISTING_FILE, help="A TOML file with commands that cause and undo faults in your cluster."
 )
-@click.option("--key", type=EXISTING_FILE, help="An operator's key for your cluster (Ed25519, PKCS #8 PEM).")
+@click.option("--key", type=EXISTING_FILE, help="An operator's key, if not that of --cluster (Ed25519, PKCS #8 PEM).")
 @click.option(
     "--token-file",
     type=EXISTING_FILE,
