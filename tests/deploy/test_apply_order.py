@@ -200,6 +200,17 @@ def test_it_fails_unless_the_nodes_answer_through_the_load_balancer(machines):
 
 
 def test_another_cluster_is_left_running(machines):
-    machines.cluster_id = "another"
+    own, machines.cluster_id = machines.cluster_id, "swoosh-other"
     assert machines.apply() == (False, [])
-    assert "Another cluster still runs here" in machines.output
+    assert all(text in machines.output for text in ("Another cluster still runs here", own, "swoosh-other"))
+
+
+@pytest.mark.parametrize("machines", [SYSTEMD], indirect=True)
+def test_another_cluster_is_uninstalled_only_by_its_id(machines, tmp_path):
+    (unit := tmp_path / "etc/swoosh/applied/swoosh@node-1.service").parent.mkdir(parents=True)
+    unit.touch()
+    (tmp_path / "etc/swoosh/revision").write_text("swoosh-other r1\n")
+    machines.arguments += ["--tags", "uninstall"]
+    assert not machines.apply()[0] and unit.exists() and "-e old_cluster=swoosh-other" in machines.output
+    machines.arguments += ["-e", "old_cluster=swoosh-other"]
+    assert machines.apply()[0] and not unit.exists()

@@ -7,6 +7,12 @@
     [ -d /etc/swoosh/applied ] || exit 0
     {% if inventory_hostname not in groups.cluster_machines %}
     grep -q '^{{ cluster_id }} ' /etc/swoosh/revision || exit 0
+    {% else %}
+    running=$(cut -d ' ' -f 1 /etc/swoosh/revision)
+    if [ "$running" != {{ old_cluster | default(cluster_id) | quote }} ] && [ "$running" != {{ cluster_id }} ] && [ -n "$(ls /etc/swoosh/applied)" ]; then
+      echo "This machine runs $running, but this directory describes {{ cluster_id }}. To uninstall it anyway, add: -e old_cluster=$running" >&2
+      exit 1
+    fi
     {% endif %}
     for unit in $(ls /etc/swoosh/applied); do
       case " {{ wanted | map(attribute='unit') | join(' ') }} " in *" $unit "*) continue ;; esac

@@ -23,7 +23,9 @@
 - name: Check that no other cluster runs here
   ansible.builtin.assert:
     that: 4 not in survey.results | map(attribute='rc')
-    fail_msg: "Another cluster still runs here. If this one replaces it, stop it first, which keeps its data: apply --tags uninstall"
+    fail_msg: >-
+      Another cluster still runs here: {{ survey.results | selectattr('rc', '==', 4) | map(attribute='stdout') | first | default('') }}.
+      If {{ cluster_id }} replaces it, stop it first, which keeps its data: apply --tags uninstall
     quiet: true
 
 - name: Record the revision
