@@ -6,13 +6,14 @@ import subprocess
 
 import pytest
 
+from chaos.scratch_user import TEST_TOOLS
 from tests.docs.sections import read_section_blocks
 from tests.helpers.needs import needs
 from tests.helpers.source_tree import ROOT
 
 PACKAGE = ROOT / "swoosh" / "client" / "go"
 OFFLINE = {"GOPROXY": "off", "GOTOOLCHAIN": "local", "CGO_ENABLED": "0"}
-FAST_BUILD = {"GOFLAGS": "'-gcflags=all=-N -l -dwarf=false'", "GOGC": "400"}
+FAST_BUILD = {"GOFLAGS": "'-gcflags=all=-N -l -dwarf=false'", "GOGC": "400", "GOCACHE": str(TEST_TOOLS / "go-build")}
 
 pytestmark = [needs("go"), pytest.mark.timeout(900)]  # the first run compiles Go's standard library
 
