@@ -7,11 +7,15 @@ import asyncio
 import errno
 import gc
 import logging
+import os
+import re
 import signal
 import socket
 import sys
+import tempfile
 from collections.abc import Generator, Iterator
 from pathlib import Path
+from stat import S_IXOTH
 from urllib.parse import urlsplit
 
 import pytest
@@ -37,6 +41,14 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Python's container images forbid writing bytecode. Each program that a test starts would then compile SWOOSH again.
 sys.dont_write_bytecode = False
+
+# Tests write their paths into shell scripts and servers' settings, and root's tests act as other users too. So their
+# files go to /tmp if TMPDIR would need quoting, or is closed to those users.
+_temporary = Path(tempfile.gettempdir()).resolve()
+_is_closed = os.geteuid() == 0 and not all(each.stat().st_mode & S_IXOTH for each in (_temporary, *_temporary.parents))
+if _is_closed or not re.fullmatch(r"[\w./-]+", str(_temporary), re.ASCII):
+    os.environ["TMPDIR"] = tempfile.tempdir = "/tmp"
+os.umask(0o022)
 
 become_scratch_user()
 

@@ -47,6 +47,7 @@ async def test_the_undo_is_on_disk_before_the_fault_begins(record, tmp_path):
     assert not fault.effective, "the node has answered all the time"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("cause", "words"), [("echo denied; false; true", "code 1: denied"), ("sleep 99", "unknown")])
 async def test_a_command_that_fails_or_hangs_is_undone_too(record, tmp_path, cause, words):
     with pytest.raises(RunAborted, match=rf"{words}\nIts undo has succeeded. Correct `cause` under \[kill\]"):

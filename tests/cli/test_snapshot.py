@@ -28,6 +28,7 @@ async def save(keeper: Operator, *arguments: str) -> Result:
     return await keeper.run("snapshot", "save", *arguments, "--key", str(keeper.key))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keep", [(), ("--keep", "14")], ids=["all", "keep"])
 async def test_a_place_that_ends_with_a_slash_is_made_a_directory(keeper: Operator, keep: tuple[str, ...]) -> None:
     for _ in range(2):  # the second time it exists

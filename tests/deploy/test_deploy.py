@@ -163,6 +163,7 @@ def test_the_manual_says_how_a_node_starts_again_after_too_many_failures() -> No
 # --- containers -------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @needs_hadolint
 @pytest.mark.parametrize("path", CONTAINERFILES, ids=lambda path: path.parent.name)
 def test_hadolint_reports_no_problems(path: Path, tmp_path: Path) -> None:
@@ -225,6 +226,7 @@ def test_the_compose_file_keeps_the_contract_of_the_guide(compose: dict[str, Any
     ]
 
 
+@pytest.mark.slow
 def test_the_command_in_the_compose_file_makes_the_cluster_it_starts(compose: dict[str, Any], tmp_path: Path) -> None:
     """Read by the node as it will be in its container, where its directory is /app/data."""
     [words] = re.findall(r"^#   swoosh (init .*?) +#", COMPOSE.read_text(), re.MULTILINE)

@@ -119,6 +119,7 @@ def test_under_systemd_the_load_balancer_gets_its_rate_limit(secured):
     assert " setenv SWOOSH_LB_RATE_PER_IP 70\n" in (secured["systemd"] / "balancer/haproxy.cfg").read_text()
 
 
+@pytest.mark.slow
 def test_under_compose_each_service_has_its_own_disk_and_keys(secured):
     compose = read_yaml(secured["compose"] / "compose.yaml")
     jsonschema.validate(compose, json.loads((Path(__file__).parent / "compose-spec.json").read_text()))
@@ -198,6 +199,7 @@ def test_ansible_accepts_the_playbooks_and_inventories(secured):
     run(*words, cwd=secured["systemd"].parent, env=os.environ | {"LC_ALL": "C.UTF-8"})
 
 
+@pytest.mark.slow
 def test_an_edit_changes_only_the_services_that_it_concerns(tmp_path):
     directory = make_directory(tmp_path / "cluster", "swarm")
 
@@ -217,6 +219,7 @@ def test_an_edit_changes_only_the_services_that_it_concerns(tmp_path):
     assert find_changed("docker.yaml", "machines: {}", "machines: {node-2: d}") == {"node-2"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("platform", "file", "old", "new", "message"),
     [

@@ -5,10 +5,8 @@ The fast suite sees only the programs that every machine has, so that it cannot 
 
 import os
 import re
-import shlex
 import shutil
 import sys
-import tempfile
 from functools import cache
 from pathlib import Path
 
@@ -27,7 +25,7 @@ BASIC_PROGRAMS = """
     git git-receive-pack git-upload-pack make sh bash awk cmp diff find grep gzip sed tar xargs
     [ basename cat chmod cp cut date dd dirname du echo env expr false head id install ln ls mkdir mkfifo mktemp mv nice
     nohup od printenv printf pwd readlink realpath rm rmdir seq sha256sum sleep sort stat tail tee test timeout touch tr
-    true truncate uname uniq wc yes
+    locale sync true truncate uname uniq wc yes
 """
 """What the README names, and the shells and file tools of any Linux."""
 
@@ -41,10 +39,6 @@ def pytest_configure(config):
         os.environ["PATH"] = str(link_basic_programs(Path.home() / ".basic-programs"))
     else:
         os.environ["PATH"] += os.pathsep + str(TEST_TOOLS / "go" / "bin")
-        # These tests write paths into the settings of servers such as HAProxy, and some servers run as other users.
-        os.umask(0o022)
-        if shlex.quote(tempfile.gettempdir()) != tempfile.gettempdir():
-            os.environ["TMPDIR"] = tempfile.tempdir = "/tmp"
 
 
 def link_basic_programs(folder):

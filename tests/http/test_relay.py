@@ -86,6 +86,7 @@ async def test_the_target_checks_the_credential_and_the_host(relayed, path):
                 assert (answer.status, answer.headers["X-Swoosh-Node"]) == (status, "n2")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("method", "path", "node", "code", "reason"),
     [

@@ -63,6 +63,7 @@ def test_withheld_and_refused_work_waits_on_its_machine():
     assert {WITHHELD, WAITED} <= result.told.keys()
 
 
+@pytest.mark.slow
 def test_pull_requests_follow_their_dependencies_and_people():
     result = run(agent_plans.make(68))
     assert result.violation is None, "\n".join([*result.events, str(result.violation)])
@@ -81,6 +82,7 @@ def test_each_guarantee_has_a_planted_bug():
     assert {mutant.kind for mutant in MUTANTS.values()} == set(Guarantee)
 
 
+@pytest.mark.slow
 def test_a_plan_is_the_same_when_it_is_read_back(tmp_path):
     path = tmp_path / "plan.yaml"
     for seed in range(5):

@@ -26,6 +26,7 @@ def upstream(tmp_path: Path) -> Repository:
     return made
 
 
+@pytest.mark.slow
 async def test_the_files_of_the_pinned_version_are_the_environment(upstream: Repository, tmp_path: Path) -> None:
     world, corpus, folder = World(), Corpus(tmp_path / "content"), tmp_path / "content" / "files"
     part = FolderEnvironmentWorker("default", corpus, folder)

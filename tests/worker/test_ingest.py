@@ -79,6 +79,7 @@ def desk(tmp_path: Path) -> Desk:
     return Desk(tmp_path)
 
 
+@pytest.mark.slow
 async def test_the_proposed_source_names_the_commit(desk: Desk) -> None:
     commit = desk.upstream.git("rev-parse", "HEAD")
     done = await desk.ingest()
@@ -153,6 +154,7 @@ async def test_an_unreachable_repository_causes_no_proposal(desk: Desk) -> None:
     assert desk.names() == []
 
 
+@pytest.mark.slow
 async def test_a_follower_waits_for_a_commit_that_cannot_be_fetched_now(tmp_path: Path) -> None:
     desk = Desk(tmp_path, bounds=RepositoryLimits(total_bytes=50_000))
     desk.upstream.commit({"noise": Random(1).randbytes(100_000)})
@@ -356,6 +358,7 @@ async def test_nothing_is_fetched_while_a_project_is_on_hold(desk: Desk) -> None
         desk.corpus.read_tree("sha256-" + "0" * 64)
 
 
+@pytest.mark.slow
 async def test_a_new_worker_fetches_the_version_that_a_rollback_has_restored(desk: Desk) -> None:
     await desk.ingest()
     desk.upstream.commit({"README.md": "a mistake\n"})

@@ -46,6 +46,7 @@ async def carry(
     return await world.run("pam", lambda client: ExecutionWorker(client, "default", corpus, orders, world))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("windows", ["always_open", "tidal", "backbeat"])
 async def test_a_repository_becomes_a_submission_and_the_next_window(
     upstream: Repository, tmp_path: Path, windows: str
@@ -63,6 +64,7 @@ async def test_a_repository_becomes_a_submission_and_the_next_window(
     assert {step["transition_name"] for step in steps if not step["window_id"]} == {"EXECUTION_TASK_COMPLETED"}
 
 
+@pytest.mark.slow
 async def test_a_busy_board_does_not_hold_up_the_workers(upstream: Repository, tmp_path: Path) -> None:
     """Somebody adds a task between every look of a worker and its proposal."""
     world, numbers = World(), count()

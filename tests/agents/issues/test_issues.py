@@ -374,6 +374,7 @@ def test_a_retry_opens_only_a_task_that_is_stuck_when_it_is_read(followed):
     assert (followed.task().state, followed.task().reasons[-1], messages(followed)) == ("OPEN", "with maps", [])
 
 
+@pytest.mark.slow
 def test_the_newest_earlier_comments_are_passed_on_as_the_log_accepts_them(site):
     site.labelled()
     for text in (*map(str, range(limits.FORGE_EVENTS_KEPT + 20)), f"Use {SECRET}", "long " * 2_000):
@@ -466,6 +467,7 @@ def test_two_hundred_issues_at_rest_cost_few_requests(site):
     assert len(site.forge.requests) <= 150 and site.forge.writes == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trouble", ["down", "throttled", "token", "paused"])
 def test_a_lasting_trouble_is_said_once_and_work_goes_on_after_it(followed, trouble):
     forge, tokens = followed.forge, followed.forge.tokens
@@ -512,6 +514,7 @@ def test_a_token_that_may_not_comment_is_said_once_and_tasks_are_still_made(site
     assert [task.state for task in site.tasks.values()] == ["OPEN", "DROPPED"] and len(site.said) == 1
 
 
+@pytest.mark.slow
 def test_two_helpers_that_may_not_comment_do_not_take_turns_for_ever(site):
     site.labelled()
     site.forge.interfere = lambda request: reply_of(403, {}) if request.url.endswith("/comments") else None

@@ -63,6 +63,7 @@ async def run(tmp_path):
     return run
 
 
+@pytest.mark.slow
 async def test_a_file_is_followed_once_it_is_at_rest_and_also_after_a_stop(run):
     run.file.write_text(SHORTER)
     assert not await run.look(POLL_INTERVAL_SECONDS / 2) and await run.unfinished() == ALL
@@ -72,6 +73,7 @@ async def test_a_file_is_followed_once_it_is_at_rest_and_also_after_a_stop(run):
     assert run.said[-1] == "The board follows PLAN.md: reopened walrus; changed paint."
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("content", "why"),
     [
@@ -108,6 +110,7 @@ def save_during_the_next_read(monkeypatch):
     monkeypatch.setattr(GitPlanFiles, "read", read_while_an_editor_saves)
 
 
+@pytest.mark.slow
 async def test_a_plan_that_changes_while_the_start_reads_it_is_read_again(run, monkeypatch):
     save_during_the_next_read(monkeypatch)
     run.clock = SimpleNamespace(sleep=AsyncMock())
@@ -137,6 +140,7 @@ async def test_a_commit_confirms_that_the_last_items_are_gone(run):
     assert "dropped walrus, heron" in await run.look()
 
 
+@pytest.mark.slow
 async def test_another_branch_drops_nothing_unless_it_becomes_the_base(run):
     run.git("switch", "--create", "other")
     assert not await run.look()
@@ -152,6 +156,7 @@ async def test_another_branch_drops_nothing_unless_it_becomes_the_base(run):
     assert await run.unfinished() == ["paint", "heron", "otter"]
 
 
+@pytest.mark.slow
 async def test_a_plan_that_git_does_not_track_is_followed_on_every_branch(run):
     notes = run.repository.path / "notes.md"
     notes.write_text("- [ ] Otter\n")
@@ -162,6 +167,7 @@ async def test_a_plan_that_git_does_not_track_is_followed_on_every_branch(run):
     assert await run.unfinished() == [*ALL, "seal"], "and the plan that was left out drops nothing"
 
 
+@pytest.mark.slow
 async def test_in_a_folder_a_deleted_task_is_dropped_but_an_emptied_one_is_not(run):
     run.repository.commit({"tasks/otter.md": "# Feed the otter\n", "tasks/seal.md": "# Feed the seal\n"})
     await run.start(path=run.repository.path / "tasks")
@@ -172,6 +178,7 @@ async def test_in_a_folder_a_deleted_task_is_dropped_but_an_emptied_one_is_not(r
     assert "dropped" in await run.look() and len(await run.unfinished()) == len(before) - 1
 
 
+@pytest.mark.slow
 async def test_a_list_in_a_folder_drops_nothing_while_it_is_missing(run):
     run.repository.commit({"specs/a/tasks.md": "- [ ] Otter\n- [ ] Seal\n", "specs/b/tasks.md": "- [ ] Crab\n"})
     await run.start(path=run.repository.path / "specs")
@@ -179,6 +186,7 @@ async def test_a_list_in_a_folder_drops_nothing_while_it_is_missing(run):
     assert "a/tasks.md is missing" in await run.look() and "otter" in await run.unfinished()
 
 
+@pytest.mark.slow
 async def test_a_stash_drops_nothing(run):
     run.file.write_text(f"- [ ] Otter\n{PLAN}")
     await run.look()
@@ -190,6 +198,7 @@ async def test_a_stash_drops_nothing(run):
     assert "dropped otter" in await run.look()
 
 
+@pytest.mark.slow
 async def test_a_rebase_drops_nothing(run):
     run.repository.commit({"PLAN.md": f"- [ ] Otter\n{PLAN}"})
     await run.look()
@@ -199,6 +208,7 @@ async def test_a_rebase_drops_nothing(run):
     assert not await run.look() and "otter" in await run.unfinished()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_claimed_at_once", [False, True])
 async def test_no_further_attempt_goes_on_with_the_old_text(run, is_claimed_at_once):
     assert isinstance(await run.agent.claim("paint", agent="a", seconds=60), Accepted)
@@ -221,6 +231,7 @@ async def claim_again_with_the_old_text(run):
     await run.agent.claim("paint", agent="a", seconds=60)
 
 
+@pytest.mark.slow
 async def test_a_task_that_was_stopped_for_its_change_is_opened_after_a_restart(run, monkeypatch):
     async def away(*_):
         raise Unavailable("no node answers")
@@ -272,6 +283,7 @@ async def test_a_dry_run_shows_the_plan_and_makes_nothing(tmp_path):
     assert set(tmp_path.rglob("*")) == before
 
 
+@pytest.mark.slow
 async def test_a_plan_without_open_items_is_refused_only_at_the_first_start(run):
     run.file.write_text(PLAN.replace("[ ]", "[x]"))
     with pytest.raises(ValueError, match="has no open item"):
@@ -281,6 +293,7 @@ async def test_a_plan_without_open_items_is_refused_only_at_the_first_start(run)
     assert not await run.unfinished()
 
 
+@pytest.mark.slow
 async def test_a_run_that_ends_by_itself_does_not_start_without_the_new_items(run):
     run.git("bisect", "start")
     await run.start(can_wait=False)
