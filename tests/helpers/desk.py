@@ -265,6 +265,8 @@ class Desk:
         """An unsigned proposal on HEAD."""
         project = members.get("project", "default")
         inputs = members.pop("inputs", {})
+        held = self.machine.project(project)
+        last = hlc.ZERO_HLC if held is None else hlc.HLC.parse(held.regions.hlc_last.hlc)
         return {
             "current_state_hash": self.head(project),
             "transition": transition,
@@ -272,7 +274,7 @@ class Desk:
             "inputs_hash": proposal.inputs_hash(inputs),
             "signer": KEYS[by].principal,
             "idem_key": key,
-            "hlc": self.now_hlc(),
+            "hlc": str(hlc.compute_next_hlc(self.clock.wall_us() // 1000, last)),
             **members,
         }
 
@@ -303,9 +305,8 @@ class Desk:
     ) -> None:
         """Propose something that is accepted."""
         held = self.machine.project(project)
-        last = hlc.ZERO_HLC if held is None else hlc.HLC.parse(held.regions.hlc_last.hlc)
-        later, key = hlc.compute_next_hlc(self.clock.wall_us() // 1000, last), f"{transition}:{held.seq if held else 0}"
-        more = {"project": project, "inputs": inputs, "hlc": str(later), "window_id": window_id}
+        key = f"{transition}:{held.seq if held else 0}"
+        more = {"project": project, "inputs": inputs, "window_id": window_id}
         sent = self.signed(self.draft(transition, key, by, **more))
         admitted = self.admission.admit_or_refuse_proposal(sent)
         assert isinstance(admitted, ProposalItem), admitted
