@@ -38,6 +38,7 @@ async def test_the_bodies_are_those_of_a_node(operator, stored):
     async with aiohttp.ClientSession(operator.url, raise_for_status=True) as http:
         for path in paths:
             served = await (await http.get(path)).json()
+            served.pop("policy_hash", None)  # it is a setting of the node, and not in its store
             assert json.loads(stored.get(path)) == served | {"leader": None, "consistency": "local"}, path
 
 
