@@ -15,6 +15,8 @@ import pytest
 
 from tests.helpers.source_tree import Source, committed, nodes, product, sources
 
+pytestmark = pytest.mark.slow
+
 
 def everything() -> tuple[Source, ...]:
     return sources("swoosh", "cluster", "chaos", "tests")
@@ -313,7 +315,6 @@ PLACES = (
 )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("place", PLACES, ids=lambda place: place.thing)
 def test_each_thing_has_one_place(place: Place) -> None:
     elsewhere = (source for source in product() if not source.path.startswith(place.homes))
@@ -321,7 +322,6 @@ def test_each_thing_has_one_place(place: Place) -> None:
     demand(offences(elsewhere, place.names), f"{place.thing} belongs in {home}: {place.advice}")
 
 
-@pytest.mark.slow
 def test_private_names_of_the_consensus_library_stay_at_the_seam() -> None:
     found = (
         f"{source.path}:{node.lineno}: {node.attr}"
@@ -333,7 +333,6 @@ def test_private_names_of_the_consensus_library_stay_at_the_seam() -> None:
     demand(found, "reach PySyncObj's internals in raft/replica.py, and list the name in raft/seams.py, which checks it")
 
 
-@pytest.mark.slow
 def test_metric_names_are_written_once() -> None:
     found = (
         f"{source.path}:{node.lineno}: {node.value!r}"
@@ -466,7 +465,6 @@ def walked(tree: ast.Module) -> Iterator[ast.expr]:
                 pass
 
 
-@pytest.mark.slow
 def test_the_core_never_walks_a_set_unsorted() -> None:
     """The order of a set of strings changes with each start of the interpreter."""
     found = []
@@ -500,7 +498,6 @@ def test_the_sdk_knows_values_only() -> None:
 # --- readability ------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
 def test_no_module_imports_a_test_module() -> None:
     """Otherwise one test file cannot be changed, moved or deleted without reading the others."""
     demand(imports_of_tests(everything()), "move what they share to tests/helpers/, or to a module beside the tests")
@@ -547,13 +544,11 @@ def lines_that_match(pattern: str, *, suffixes: tuple[str, ...] = ("",)) -> Iter
                 yield f"{path}:{number}: {line.strip()[:100]}"
 
 
-@pytest.mark.slow
 def test_nothing_is_left_for_later() -> None:
     marks = r"\b(?:TODO|FIXME|XXX|HACK)\b"
     demand(lines_that_match(marks), "do it now, or write an issue and leave no mark in the code")
 
 
-@pytest.mark.slow
 def test_no_path_of_one_machine() -> None:
     demand(
         lines_that_match(r"(?<![\w.:/-])/(?:work|root|tmp|home/\w+|Users/\w+)/"),
@@ -561,14 +556,12 @@ def test_no_path_of_one_machine() -> None:
     )
 
 
-@pytest.mark.slow
 def test_a_text_speaks_to_its_reader() -> None:
     """Users and readers of the product do not need the history of a text."""
     asides = r"as (?:instructed|prompted)|design pages?|private pages?"
     demand(lines_that_match(rf"(?i)\b(?:{asides})\b"), "say what holds and why")
 
 
-@pytest.mark.slow
 def test_reasons_are_written_out() -> None:
     """A label such as a letter and a number refers to a page the reader does not have."""
     labels = r"(?<![\w/#-])[RHE]\d{1,2}b?(?![\w/.-])"

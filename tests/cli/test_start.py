@@ -61,6 +61,7 @@ async def test_json_output_does_not_load_rich(url, tmp_path):
     assert not modules & {*HEAVY, "rich"}
 
 
+@pytest.mark.slow
 def test_a_node_starts_without_rich_and_still_verifies_certificates(tmp_path):
     trustme.CA().cert_pem.write_to_path(tmp_path / "ca.pem")
     program = """if True:

@@ -162,6 +162,7 @@ def test_an_expired_certificate_is_refused(directory):
         prepare_directory(directory, LaterClock())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("file", ["node-2/age.key", "helper/.gitconfig", "backup/backup.pem", "values.yaml"])
 def test_a_change_of_any_applied_file_makes_a_revision(directory, file):
     before = prepare(directory).revision

@@ -25,7 +25,7 @@ BASIC_PROGRAMS = """
     git git-receive-pack git-upload-pack make sh bash awk cmp diff find grep gzip sed tar xargs
     [ basename cat chmod cp cut date dd dirname du echo env expr false head id install ln ls mkdir mkfifo mktemp mv nice
     nohup od printenv printf pwd readlink realpath rm rmdir seq sha256sum sleep sort stat tail tee test timeout touch tr
-    locale sync true truncate uname uniq wc yes
+    true truncate uname uniq wc yes locale setsid sync
 """
 """What the README names, and the shells and file tools of any Linux."""
 

@@ -161,6 +161,7 @@ def test_a_council_forms_although_the_leader_is_killed(claims: int) -> None:
         seated(group)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("steps", range(1, 13))
 def test_a_council_forms_if_the_leader_dies_at_any_point_after_the_last_claim(steps: int) -> None:
     """This covers all stages: votes sent, collected, certified, written, and committed."""

@@ -25,6 +25,7 @@ def test_the_table_and_the_cases_name_the_same_restrictions():
     assert prevented <= set(the_chart().project.transitions)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("length", [2, pytest.param(3, marks=pytest.mark.extended)])
 @pytest.mark.parametrize("restriction", read_table())
 def test_a_restriction_is_lifted_exactly_as_the_table_says(restriction, length):
@@ -36,6 +37,7 @@ def test_a_restriction_is_lifted_exactly_as_the_table_says(restriction, length):
     assert {path[-1].transition for path, _ in found} == listed - NEEDS_A_RUNNING_COUNCIL
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "transition"),
     [

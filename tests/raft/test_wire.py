@@ -91,6 +91,7 @@ def test_check_refuses_any_value_or_returns_a_message(value: object) -> None:
     passes_or_is_refused(wire.require_valid_message, value)
 
 
+@pytest.mark.slow
 @given(st.sampled_from(SENTENCES), st.data())
 def test_check_survives_a_message_with_one_change(sentence: RaftMessage, data: st.DataObject) -> None:
     changed = dict(sentence)

@@ -11,13 +11,14 @@ from msgspec.structs import replace
 from swoosh import catalog
 from tests.replay.comparison.logs import SAMPLE, Result, first_difference, read_logs
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def logs():
     return read_logs(SAMPLE)
 
 
-@pytest.mark.slow
 def test_the_sample_has_its_recorded_results(logs):
     assert logs
     differences = [str(difference) for log in logs if (difference := first_difference(log))]

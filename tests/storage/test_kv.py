@@ -219,6 +219,7 @@ def test_tables_go_to_the_disk_in_small_steps_and_are_compressed_in_large_ones(t
     assert "  bytes_per_sync=1048576\n" in max((tmp_path / "store").glob("OPTIONS-*")).read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("family", [ColumnFamily.WAL, ColumnFamily.DECISION, ColumnFamily.LEDGER])
 def test_the_index_of_a_table_does_not_stay_in_memory(tmp_path: Path, family: ColumnFamily) -> None:
     """History stays for good, so a node would grow with it. A whole index takes more than 10 bytes a block."""
