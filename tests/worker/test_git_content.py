@@ -30,6 +30,7 @@ async def test_the_hash_follows_the_files_and_a_key_is_found(tmp_path, monkeypat
         await content.fetch_and_hash_commit_files("https://git.example/atlas")
 
 
+@pytest.mark.slow
 async def test_unchanged_files_are_scanned_again_under_a_new_policy(tmp_path, monkeypatch):
     user = User(tmp_path, monkeypatch)
     user.sh(f"echo {OWN_SECRET} > client; git add -A; git commit -q -m Change")

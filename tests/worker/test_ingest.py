@@ -372,6 +372,7 @@ async def test_a_new_worker_fetches_the_version_that_a_rollback_has_restored(des
     assert desk.corpus.read_document_by_name(desk.region.content_hash, "README.md") == b"mended\n"
 
 
+@pytest.mark.slow
 async def test_content_is_scanned_with_the_clusters_policy(desk: Desk) -> None:
     desk.world.policy = OWN_POLICY
     desk.upstream.commit({"client.py": OWN_SECRET})

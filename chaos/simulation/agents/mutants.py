@@ -403,7 +403,7 @@ MUTANTS = {
         ),
         (
             "replace-ignored-files",
-            26,
+            86,
             "the gate lets a link replace data/",
             _always(gate_rules, "_find_paths_overwriting_ignored_files", ()),
         ),
@@ -478,10 +478,10 @@ MUTANTS = {
         ("repeat-beside-others", 83, "a worker's failed check is not repeated alone", _repeat_beside_others),
         ("charge-for-a-limit", 18, "a usage limit is a failure", _charge_for_a_limit),
         ("charge-for-each-lost-lease", 0, "every lost lease is a failure", _charge_for_each_lost_lease),
-        ("charge-for-a-stop", 8, "a pause or a spent budget is a failure", _charge_for_a_stop),
+        ("charge-for-a-stop", 56, "a pause or a spent budget is a failure", _charge_for_a_stop),
         (
             "charge-for-waiting",
-            0,
+            3,
             "giving up is always a failure",
             _always(scheduler, "can_other_tasks_unblock_task", False),
         ),
@@ -550,18 +550,18 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.RULES_IN_FORCE,
-        ("judge-only-at-submission", 10, "a merger ignores new rules", restriction_bugs.judge_only_at_submission),
-        ("count-revoked-approvals", 10, "a revoked key still approves", restriction_bugs.count_revoked_approvals),
+        ("judge-only-at-submission", 50, "a merger ignores new rules", restriction_bugs.judge_only_at_submission),
+        ("count-revoked-approvals", 25, "a revoked key still approves", restriction_bugs.count_revoked_approvals),
         (
             "count-revoked-permissions",
-            10,
+            25,
             "a revoked key still allows a push",
             restriction_bugs.count_revoked_permissions,
         ),
-        ("keep-the-built-in-policy", 10, "the cluster's policy is ignored", restriction_bugs.keep_the_built_in_policy),
-        ("push-in-a-quarantine", 10, "saved work is pushed in a quarantine", restriction_bugs.push_in_a_quarantine),
-        ("flag-no-merge", 10, "an unapproved merge looks like any other", restriction_bugs.flag_no_merge),
-        ("trust-outsiders", 10, "an outsider's task is trusted", restriction_bugs.trust_outsiders),
+        ("keep-the-built-in-policy", 25, "the cluster's policy is ignored", restriction_bugs.keep_the_built_in_policy),
+        ("push-in-a-quarantine", 42, "saved work is pushed in a quarantine", restriction_bugs.push_in_a_quarantine),
+        ("flag-no-merge", 122, "an unapproved merge looks like any other", restriction_bugs.flag_no_merge),
+        ("trust-outsiders", 25, "an outsider's task is trusted", restriction_bugs.trust_outsiders),
     ),
     **_of(
         Guarantee.LABELS,
@@ -574,7 +574,7 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.BUDGETS,
-        ("miss-a-hold", 10, "programs run on in a hold", restriction_bugs.miss_a_hold),
+        ("miss-a-hold", 50, "programs run on in a hold", restriction_bugs.miss_a_hold),
         ("claim-while-paused", 8, "a pause does not keep agents from claiming", _claim_while_paused),
         ("claim-over-budget", 32, "a spent day does not keep agents from claiming", _claim_over_budget),
         ("review-regardless", 950, "reviewers ignore the pause and the day's budget", _ignore_holds),
@@ -588,7 +588,7 @@ MUTANTS = {
         ),
         (
             "never-stop",
-            8,
+            50,
             "running programs ignore budgets and the pause",
             _always(supervision, "_decide_pause_or_budget_stop", None),
         ),
@@ -596,7 +596,7 @@ MUTANTS = {
     ),
     **_of(
         Guarantee.STEERING,
-        ("submit-past-a-message", 236, "an unread message gets no follow-up", _submit_past_a_message),
+        ("submit-past-a-message", 32, "an unread message gets no follow-up", _submit_past_a_message),
         ("keep-messages-back", 56, "no message goes to a running program", _keep_messages_back),
         (
             "allow-whatever-is-asked",

@@ -414,8 +414,11 @@ def has_restrictions(seed: int) -> bool:
     return seed % 64 in (25, 42, 50, 57, 58)
 
 
-def _restrictions(draft: Draft, *, at_a_forge: bool) -> None:
-    """Tasks, some by outsiders, do what is forbidden later: at any time, or between two calls of a merger."""
+def _restrictions(draft: Draft, *, at_a_forge: bool, too_late: bool) -> None:
+    """Tasks, some by outsiders, do what is forbidden later: at any time, or between two calls of a merger.
+
+    With ``too_late``, everything changes right after a merger has moved the target, and before it has recorded that.
+    """
     chance, end = draft.chance, 0.5 * plans.SECONDS
     approvals = chance.choice([0, 1, 1])
     draft.add("rules", at=0.0, approvals=approvals, tries=3)
@@ -446,7 +449,9 @@ def _restrictions(draft: Draft, *, at_a_forge: bool) -> None:
     for do, to in (*changes, *((each, "") for each in ("forbid", "revoke", "quarantine", "hold", "kill"))):
         aim: dict[str, Any] = {"at_call": chance.choice(calls), "calls": chance.randrange(4)}
         at = draft.between(0.0, 0.7 * end)
-        if chance.random() < 0.85:
+        if too_late:
+            draft.add(do, to, draft.between(5.0, 40.0), at=0.3 * end, at_call="move", calls=2)
+        elif chance.random() < 0.85:
             draft.add(do, to, draft.between(5.0, 40.0), at=at, **(aim if chance.random() < 0.6 else {}))
 
 
@@ -456,7 +461,7 @@ def make(seed: int, nodes: int = 3) -> Plan:
         _pushes(draft := Draft(seed, 1))
         return with_steps(seed, 1, Http(), stretch_steps(draft))
     if has_restrictions(seed):
-        _restrictions(draft := Draft(seed, 1), at_a_forge=seed % 64 == 57)
+        _restrictions(draft := Draft(seed, 1), at_a_forge=seed % 64 == 57, too_late=seed % 64 == 58)
         return with_steps(seed, 1, Http(), stretch_steps(draft))
     if is_about_history(seed):
         _history(draft := Draft(seed, 1))

@@ -31,6 +31,7 @@ from cluster.agents.interfaces import (
 )
 from cluster.agents.policy.submissions.pushes import PushScanOptions, format_withheld_push_reasons, is_protected_ci_file
 from cluster.agents.runner.attempt import TaskAttempt
+from swoosh.approvals import Approvals
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptOutcome, BoardTask, TaskState
 
@@ -67,6 +68,8 @@ class ScanningRepository(FakeRepository):
         self, task: str, saved: SavedWork, submission: Submission | None, **how: Any
     ) -> str | None:
         await self._reach_branches()
+        if not (submission or saved.changed or saved.strays):
+            return None
         try:
             self._check(how["protected"], *saved.strays, submission.commit if submission else saved.snapshot)
         except PushNotCompleted:
@@ -170,6 +173,7 @@ class PushChecks:
 def push_withheld_work() -> None:
     """Each submission that waits for its push counts as allowed."""
     substitute(BoardTask, "is_push_allowed", property(lambda task: task.awaited_push is not None))
+    substitute(Approvals, "is_push_allowed", lambda *_: True)
 
 
 def redo_refused_work() -> None:

@@ -19,6 +19,8 @@ from swoosh.state import BoardTask, ProjectHold, TaskState
 
 RACE_SECONDS = 2.0
 """A change of the rules may come too late for a push or a record that follows it within this time."""
+RESPONSE_SECONDS = 0.05
+"""Each push asks about a quarantine itself, so that can be too late only while the response is on its way."""
 HELD_AGAIN, STOPPED_BY_HOLD = "accepted work that was held again", "program stopped by a hold"
 FLAGGED, UNTRUSTED = "merge that was flagged", "run for an outsider's task"
 
@@ -73,7 +75,7 @@ class RestrictionChecks:
     def _on_merger_move(self, branch: str, old: str, new: str, since: float) -> None:
         """``since`` is when the merger's previous call to git ended."""
         world, history = self._world, self._objects.history
-        self._judge(f"a merger has pushed {branch}", _explain_quarantine)
+        self._judge(f"a merger has pushed {branch}", _explain_quarantine, world.now - RESPONSE_SECONDS)
         added = self._objects.with_originals(history(new) - history(*filter(None, [old])))
         for name, task in world.board.tasks.items():
             explain = partial(self._explain_merge_ban, task.commit)
@@ -83,7 +85,9 @@ class RestrictionChecks:
                 self._judge(f"{name} is merged", explain, since)
 
     def _on_push(self, commit: str) -> None:
-        self._judge(f"an agent's machine has pushed {commit[:8]}", partial(self._explain_push_ban, commit))
+        act = f"an agent's machine has pushed {commit[:8]}"
+        self._judge(act, _explain_quarantine, self._world.now - RESPONSE_SECONDS)
+        self._judge(act, partial(self._explain_push_ban, commit))
         self._pushed |= self._objects.history(commit)
 
     def _judge(self, act: str, explain_ban: Callable[[InForce], str | None], since: float | None = None) -> None:
@@ -111,7 +115,7 @@ class RestrictionChecks:
     def _explain_push_ban(self, commit: str, rules: InForce) -> str | None:
         is_allowed = ((self._allowers[commit] | self._approvers[commit]) - rules.revoked) & self._world.operators
         new = self._list_forbidden(self._objects.history(commit), rules) - self._list_forbidden(self._pushed, rules)
-        return _explain_quarantine(rules) or (f"nobody has allowed {min(new)}" if new and not is_allowed else None)
+        return f"nobody has allowed {min(new)}" if new and not is_allowed else None
 
     def _list_forbidden(self, commits: Iterable[str], rules: InForce) -> set[str]:
         """The files with the secret, and the versions of protected workflows."""

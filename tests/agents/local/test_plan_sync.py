@@ -302,6 +302,7 @@ async def test_a_run_that_ends_by_itself_does_not_start_without_the_new_items(ru
         await run.start(can_wait=False)
 
 
+@pytest.mark.slow
 async def test_a_run_starts_in_a_quarantine_and_follows_the_plan_afterwards(run):
     end = quarantine(run.solo)
     run.file.write_text(f"{PLAN}- [ ] Otter {{#otter}}\n")

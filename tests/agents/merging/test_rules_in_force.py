@@ -50,7 +50,7 @@ async def story(tmp_path, monkeypatch):
     return story
 
 
-@pytest.mark.system
+@pytest.mark.slow
 @each_change
 async def test_a_change_just_before_the_target_moves_holds_the_work_until_a_person_approves(story, monkeypatch, change):
     commit = await story.work("schema", WORK)
@@ -63,7 +63,7 @@ async def test_a_change_just_before_the_target_moves_holds_the_work_until_a_pers
     assert story.merges() == ["schema"] and not (await story.tasks())["schema"].unapproved
 
 
-@pytest.mark.system
+@pytest.mark.slow
 @each_change
 async def test_what_git_has_merged_is_recorded_and_the_report_flags_it(story, monkeypatch, change):
     await story.work("schema", WORK)
@@ -75,7 +75,7 @@ async def test_what_git_has_merged_is_recorded_and_the_report_flags_it(story, mo
     assert f"  schema: {reason}" in format_run_report(report) and OWN_SECRET not in reason
 
 
-@pytest.mark.system
+@pytest.mark.slow
 async def test_a_rename_on_the_target_brings_no_edit_into_a_protected_file_and_others_are_merged(story):
     await story.work("edit", {"readme": "one\ntwo\nthree\nfour\n"})
     await story.work("other", {"other": "text\n"})
@@ -130,6 +130,7 @@ def test_unapproved_work_gets_no_pull_request(change):
 
 @each_change
 @pytest.mark.parametrize("is_approved_again", [False, True])
+@pytest.mark.slow
 def test_an_open_pull_request_is_held_and_its_merge_is_flagged_unless_a_person_approves(change, is_approved_again):
     async def run(team):
         await team.begin("schema")
@@ -148,6 +149,7 @@ def test_an_open_pull_request_is_held_and_its_merge_is_flagged_unless_a_person_a
 
 
 @pytest.mark.parametrize(("hold", "chart"), [(quarantine, None), (pause, "9")])
+@pytest.mark.slow
 def test_what_happens_at_pull_requests_in_a_hold_takes_effect_when_it_ends(hold, chart):
     async def run(team):
         names = "merged", "closed", "reviewed"
