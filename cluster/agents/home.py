@@ -341,7 +341,8 @@ class RepositoryHome(NamedTuple):
                 client, key.principal, state.Identity(name, AGENT_ROLES, (project,)), propose
             )
         if isinstance(outcome, Refused) and outcome.code != Code.IDEM_KEY_REUSED:
-            command = f"swoosh identity add {name} {key.principal} --role agent --key admin.pem"
+            roles = " ".join(f"--role {role}" for role in AGENT_ROLES)
+            command = f"swoosh identity add {name} {key.principal} {roles} --project {project} --key admin.pem"
             raise PermissionError(
                 f"the agent {name} is not registered: {outcome}. To register it, an admin runs: {command}"
             )

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.agents.home import RepositoryHome
-from cluster.agents.receipts.registry import IdentityCache, register_identity
+from cluster.agents.home import AGENT_ROLES, RepositoryHome
+from cluster.agents.receipts.registry import IdentityCache, read_identities, register_identity
 from swoosh.client import Client, Key
 from swoosh.state import Identity
 from tests.cli.conftest import Operator, key_file
@@ -90,6 +90,20 @@ async def test_revoking_a_person_ends_their_own_keys_and_lists_the_others(operat
         await step(url, ADMIN, "IDENTITY_REVOKED", principal=new.principal)
         with pytest.raises(PermissionError, match="was revoked"):
             await home.register_agent("claude-1", successor, "default")
+
+
+async def test_the_advised_command_registers_an_agent_for_only_its_project(operator, admin, tmp_path):
+    lead, home = Key.generate(), RepositoryHome(tmp_path, tmp_path)
+    rights = {"roles": ["operator", "admin"], "projects": ["default"]}
+    await step(operator.url, ADMIN, "IDENTITY_ADDED", principal=lead.principal, name="lead", **rights)
+    async with Client(operator.url, key=lead) as client:
+        with pytest.raises(PermissionError) as refused:
+            await home.register_agent("claude-1", client, "default")
+        *advised, _ = str(refused.value).partition("an admin runs: swoosh ")[2].split()
+        assert (await operator.run(*advised, admin)).exit_code == 0
+        key, _ = await home.register_agent("claude-1", client, "default")
+        agent = (await read_identities(client))[key.principal]
+    assert (agent.roles, agent.projects) == (AGENT_ROLES, ("default",))
 
 
 async def test_a_command_that_only_reads_takes_a_key_once_reads_are_restricted(operator, admin):
