@@ -2591,7 +2591,7 @@ components:
                       type: object
                       required: [name, ok, reasons]
                       properties:
-                        name: {type: string}
+                        name: {type: string, description: "The guard's name, or `hold` for a hold that some proposals pass"}
                         ok: {type: [boolean, "null"], description: "Whether the guard passes. It is null if that depends on the proposal's inputs or signer"}
                         reasons: {type: array, items: {type: string}}
                         shown_reasons: {type: array, items: {type: string}, description: The reasons in the words of the manual}

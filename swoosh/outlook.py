@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from swoosh import state, windows
-from swoosh.catalog import INPUTS, Context, SharedRegistry, run_guard
+from swoosh.catalog import CONDITIONS, INPUTS, Context, SharedRegistry, run_guard
 from swoosh.chart import Chart, Transition
 from swoosh.reducer import explain_closed_gate, explain_wrong_phase
 from swoosh.state import Project, ProjectOutline
@@ -34,7 +34,7 @@ class PossibleTransition(NamedTuple):
     """Describes a transition that can start from the current phase of its region.
 
     ``held`` describes what prevents the transition now: holds on the project, and other regions that are in the wrong
-    phase.
+    phase. A hold that some proposals pass is among the ``guards`` instead, with the name ``hold`` and no result.
     """
 
     transition: Transition
@@ -83,16 +83,27 @@ def iter_possible_transitions(
     for transition in chart.get_statechart(project.id).transitions.values():
         if getattr(project.regions, transition.region).phase in transition.sources:
             context = _build_preview_context(chart, project, registry, transition, now_us)
+            passable = dict(_iter_passable_holds(transition, project))
+            guards = (_preview_guard(name, context) for name in transition.judged_by if name != "authorised")
             yield PossibleTransition(
                 transition=transition,
                 inputs=INPUTS[transition.inputs].__struct_encode_fields__,
-                held=tuple(holds(transition, project)),
-                guards=tuple(_preview_guard(name, context) for name in transition.judged_by if name != "authorised"),
+                held=tuple(each for each in holds(transition, project) if each not in passable),
+                guards=(*passable.values(), *guards),
             )
 
 
+def _iter_passable_holds(transition: Transition, project: ProjectOutline) -> Iterator[tuple[str, GuardPreview]]:
+    """Yield the description of each hold that the transition passes under a condition, and a preview that names it."""
+    for gate in transition.gates:
+        names = gate.exempt_if.get(transition.name)
+        if names and (closing := explain_closed_gate(gate.closed_while, project)):
+            conditions = " Or: ".join(CONDITIONS[name].__doc__ or name for name in names)
+            yield closing, GuardPreview("hold", None, (f"{closing}. This step passes only if: {conditions}",))
+
+
 def holds(transition: Transition, project: ProjectOutline) -> Iterator[str]:
-    """Yield a description of each hold or phase that prevents the transition now."""
+    """Yield a description of each hold or phase that prevents the transition now, unless a condition exempts it."""
     for gate in transition.gates:
         closing = explain_closed_gate(gate.closed_while, project)
         if closing:

@@ -71,6 +71,18 @@ def test_a_hold_closes_what_it_blocks() -> None:
     assert steps["INGESTION_SOURCES_RESOLVED"].held and steps["CONTROL_RESUMED"].is_unblocked
 
 
+def test_a_step_that_may_pass_a_hold_is_open_and_names_its_condition() -> None:
+    solo = Foreseeing()
+    steer.drive(solo, lambda regions: regions.boot.phase == "LICENSED")
+    solo.propose("TASKS_ADDED", {"tasks": [{"id": "a", "title": "A"}]})
+    assert "hold" not in [guard.name for guard in outlook(solo)["TASK_DROPPED"].guards]
+    solo.propose("CONTROL_PAUSED", {"reason": "r"})
+    hold = outlook(solo)["TASK_DROPPED"].guards[0]
+    assert (hold.name, hold.ok) == ("hold", None) and "An operator signs." in hold.reasons[0]
+    assert outlook(solo)["TASK_CLAIMED"].held
+    assert isinstance(solo.propose("TASK_DROPPED", {"task": "a", "reason": "r"}), Accepted)
+
+
 def test_the_cluster_has_an_outlook_too() -> None:
     steps = outlook(Solo(the_chart()), CLUSTER)
     assert steps["SETTING_SET"].is_unblocked and steps["SETTING_SET"].inputs == ("name", "value")
