@@ -50,7 +50,8 @@ def worker() -> None:
     type=click.FloatRange(min=0.1),
     default=300.0,
     show_default=True,
-    help="Seconds to wait for one step. It then gives up, and reverts the assets unless they have been in service.",
+    help="Seconds to wait for one step. It then gives up, and reverts the assets unless they have been in service. "
+    "If an operator has withdrawn the environment, it waits until they put it back.",
 )
 @create_key_option("A key with the role proposer:environment; to tear down what is healthy, an operator's")
 @add_connection_options
