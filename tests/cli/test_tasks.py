@@ -199,6 +199,14 @@ async def test_the_list_ends_with_what_needs_the_user(operator, step, home):
     assert "Needs you:\n  all tasks: The agents are paused" in (await typed("tasks")).stderr
 
 
+@pytest.mark.slow
+async def test_a_hold_is_named_before_the_needs_that_it_blocks(operator, step, home):
+    step("TASK_RETURNED", outcome="question", reason="TOML or YAML?")
+    operator.desk.does("default", "CONTROL_PAUSED", {"reason": "audit"})
+    first, _, second, *_ = (await typed("tasks")).stderr.partition("Needs you:\n")[2].splitlines()
+    assert "because the project is paused" in first and "TOML or YAML?" in second
+
+
 async def test_stop_names_the_agents_that_it_leaves_running(operator, step, home):
     os.close(try_lock_agent_name(home.folder / "agents", "bob"))
     with os.fdopen(try_lock_agent_name(home.folder / "agents", "ada")):

@@ -323,3 +323,13 @@ def test_what_cannot_be_taken_in_gets_a_sentence_and_nothing_is_made(
     done = swoosh(*words, cwd=top)
     assert done.returncode and sentence in " ".join(done.stderr.split())
     assert not list(top.parent.glob("*/.git/swoosh/cluster*"))
+
+
+def test_a_start_in_a_hold_says_that_no_agent_runs(top: Path, up: Callable[..., BackgroundProgram]) -> None:
+    first = up("--tasks", "PLAN.md", "--port", find_free_port())
+    assert swoosh("propose", "CONTROL_PAUSED", "--inputs", '{"reason": "audit"}', cwd=top).returncode == 0
+    assert first.interrupt() == 0 and "On hold:" not in first.read_log()
+    again = up()
+    assert "no agent runs, because the project is paused" in again.read_log()
+    assert "can begin now" not in again.read_log()
+    assert again.interrupt() == 0

@@ -43,7 +43,8 @@ async def build_ready_message(
     ``page`` is the page's URL. ``forge`` is the repository's URL at its forge, if this machine uses one.
     ``runs_nodes`` is false if the board is on a cluster that this command does not run, and cannot vouch for.
     """
-    membership, rules, ready = home.read_membership(), board.rules, len(board.ready)
+    membership, rules = home.read_membership(), board.rules
+    ready = 0 if board.hold or rules.paused else len(board.ready)
     checked = f" after `{rules.check}`" if rules.check else ""
     flow = f"{rules.base}; accepted work goes to {rules.target}"
     if rules.delivery:
@@ -68,6 +69,8 @@ async def build_ready_message(
     budgets = {"task": rules.task_budget, "day": rules.day_budget}
     if limits := [f"{format_budget_limit(budget)} for each {what}" for what, budget in budgets.items() if budget]:
         lines.append(f"Budgets:      {', '.join(limits)}")
+    if board.hold:
+        lines.append(f"On hold:      no agent runs, because {board.hold.reason}. To see what to do: swoosh explain")
     if rules.paused:
         lines.append("Paused:       no attempt begins until you type swoosh resume")
     lines += await (

@@ -173,7 +173,7 @@ async def store_project_rules(board: Board, rights: ProjectRights, before: TaskR
     for step in build_rule_update_steps(rights, before, wanted, (await board.read()).rules):
         match step:
             case SetCoreRulesStep(rules):
-                _require_accepted(await board.configure(rules))
+                raise_unless_options_stored("--check, --base, --approvals or --tries", await board.configure(rules))
             case ChangeWorkspaceRulesStep(setup, protected, caches):
                 outcome = await board.change_rules(setup=setup, protected=protected, caches=caches)
                 raise_unless_options_stored("--setup, --protect or --cache", outcome)

@@ -161,24 +161,26 @@ class BoardNeedsCollector:
 
     def __init__(self, source: BoardViewInputs, tasks: Mapping[NeedKind, list[str]] | None = None) -> None:
         self._source, self._tasks = source, tasks or run_without_pauses(_group_tasks_by_need(source))
+        self._holds = list(_find_hold_need(source))  # comes first, since a hold refuses what most other needs advise
         found = [need for find in _PROJECT_NEED_FINDERS for need in find(source)]
         self._others = [need for need in found if source.has_ended or not need.is_transient]
         self.transient = [] if source.has_ended else [need for need in found if need.is_transient]
 
     def __len__(self) -> int:
-        return sum(map(len, self._tasks.values())) + len(self._others)
+        return len(self._holds) + sum(map(len, self._tasks.values())) + len(self._others)
 
     def __iter__(self) -> Iterator[NeedForPerson]:
-        return chain(self._iter_task_needs(), self._others)
+        return chain(self._holds, self._iter_task_needs(), self._others)
 
     def list_most_urgent_needs(self, count: int) -> list[NeedForPerson]:
         """List the ``count`` most urgent things that wait for a person, each with at most a few of its tasks.
 
         Up to half of the list is reserved for needs of the whole project.
         """
-        of_tasks = list(islice(self._iter_task_needs(), count - min(len(self._others), count // 2)))
-        others = self._others[: count - len(of_tasks)]
-        return [*of_tasks, *(msgspec.structs.replace(need, tasks=need.tasks[:_LISTED_NAMES_MAX]) for need in others)]
+        reserved = min(len(self._others), count // 2)
+        first = list(islice(chain(self._holds, self._iter_task_needs()), count - reserved))
+        others = self._others[: count - len(first)]
+        return [*first, *(msgspec.structs.replace(need, tasks=need.tasks[:_LISTED_NAMES_MAX]) for need in others)]
 
     def list_tasks_with_need(self, kind: NeedKind) -> list[str]:
         """List the tasks that wait for a person for the reason ``kind``, with the longest wait first."""
@@ -441,7 +443,7 @@ def _find_hold_need(source: BoardViewInputs) -> Iterator[NeedForPerson]:
             NeedKind("hold", "On hold", "pause"),
             f"{hold}:{budgets.format_utc_day(source.now_ms)}",
             task_wording.capitalize_first_letter(hold.reason),
-            "No agent runs and nothing is merged until that ends. The agents' work is saved.",
+            f"No agent runs and nothing is merged, because {hold.reason}. The agents' work is saved.",
             subject=_ALL_TASKS_SUBJECT,
             command=resume if hold is ProjectHold.PAUSED else f"swoosh explain --project {source.project}",
         )
@@ -780,7 +782,6 @@ def _find_halted_agent_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]
 
 
 _PROJECT_NEED_FINDERS = (
-    _find_hold_need,
     _find_pause_or_budget_needs,
     _find_council_needs,
     _find_broken_target_need,

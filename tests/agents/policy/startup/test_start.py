@@ -115,6 +115,14 @@ async def test_what_a_colleague_changes_during_the_trial_run_stays(boards):
     assert (await board.read()).rules == replace(before, approvals=7, tries=9)
 
 
+async def test_an_option_that_a_hold_refuses_is_named(boards):
+    board = boards[ProjectRights.COLLEAGUE]
+    before = (await board.read()).rules
+    await board.client.propose("CONTROL_PAUSED", project=PROJECT, inputs={"reason": "audit"}, on_stale="resubmit")
+    with pytest.raises(ValueError, match=r"cannot store .*--tries: PAUSED"):
+        await store_project_rules(board, ProjectRights.COLLEAGUE, before, wanted(before, tries=99))
+
+
 def test_a_machine_that_only_runs_agents_gives_a_new_board_neither_branches_nor_a_check():
     start = start_of(StartupBoardOptions(), ProjectRights.AGENTS)
     assert start.tries_rules and not start.finds_check and not start.merges and not start.ignores_options
