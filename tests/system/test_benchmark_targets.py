@@ -1,0 +1,78 @@
+"""Every benchmark of the Makefile runs to its end at a tiny size. Its figures and its verdict mean nothing then."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+
+from tests.helpers.needs import needs
+from tests.helpers.source_tree import ROOT
+
+TINY_SIZES = {
+    "bench": ("--rounds 1 --seconds 0.2 --pairs 2", "scaling.PROJECTS=100 warm_servers.WARM_UP_SECONDS=0.1"),
+    "bench-core": ("", "core.ROUNDS=1"),
+    "bench-steady": (
+        "--minutes 0.2",
+        "steady.PEAK_SECONDS=2 steady.ROUNDS=1 steady.ROUND_SECONDS=2 steady.CALLERS=32 steady.EXCESS_CALLERS=200",
+    ),
+    "bench-retention": ("--pairs 1 --seconds 2 --minutes 1", ""),
+    "bench-restore": ("--megabytes 1", ""),
+    "bench-memory": ("--projects 20", ""),
+    "bench-floods": (
+        "--rounds 1",
+        "floods.OTHERS=8 floods.FLOODING=64 floods.QUIET_SECONDS=2 floods.FLOOD_SECONDS=3 floods.AFTER_SECONDS=2",
+    ),
+    "growth": ("--nodes 1 --transitions 300", ""),
+    "bench-browser": ("--rounds 1", ""),
+    "bench-pages": ("--pages 5 --rounds 1 --seconds 1", ""),
+    "bench-agents": ("--row throughput --agents 2", "agents.PACE=module.Pace(0.1,0,0)"),
+    "bench-scheduling": ("", "scheduling.TASKS={2:6} scheduling.GRAPHS=1"),
+    "bench-workspaces": ("--rounds 1", "workspaces.FOLDERS=2"),
+    "bench-commands": ("--rounds 1", "commands.TASKS=5"),
+    "bench-take": ("--tasks 2", ""),
+    "bench-audit": ("--merges 10", ""),
+}
+"""For each target, its options, and values for the constants in chaos/bench that have no option."""
+
+# `main` would give a broken run the same exit code as a missed limit.
+RUN_BENCHMARK = """
+import asyncio, importlib, pathlib, sys, uvloop
+from chaos import __main__ as command, output
+
+constants, *words = sys.argv[1:]
+for assignment in constants.split():
+    path, value = assignment.split("=")
+    file, name = path.split(".")
+    module = importlib.import_module(f"chaos.bench.{file}")
+    assert hasattr(module, name), path
+    setattr(module, name, eval(value))
+output.OUT = pathlib.Path("out").absolute()
+if words[0] == "chaos":
+    options = command._parser().parse_args(words[1:])
+    (uvloop if options.scenario in command.MEASURED else asyncio).run(command._told(options, pathlib.Path.cwd()))
+else:
+    importlib.import_module(words[0]).main()
+"""
+
+
+def read_benchmark_commands():
+    section = (ROOT / "Makefile").read_text().partition("##@ Benchmarks")[2].partition("##@")[0]
+    return dict(re.findall(r"^([a-z-]+):.*\n\t.*?(?: -m (chaos [a-z-]+|\S+)|$)", section, re.MULTILINE))
+
+
+def test_every_benchmark_has_a_tiny_size():
+    assert read_benchmark_commands().keys() == TINY_SIZES.keys()
+
+
+@needs("haproxy", "chromium", "bwrap", "npm")
+@pytest.mark.extended
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("target", TINY_SIZES)
+def test_a_benchmark_prints_its_figures(target, tmp_path):
+    options, constants = TINY_SIZES[target]
+    words = f"{read_benchmark_commands()[target]} {options}".split()
+    command = [sys.executable, "-c", RUN_BENCHMARK, constants, *words]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert re.search(r"\d", done.stdout)
