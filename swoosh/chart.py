@@ -240,23 +240,31 @@ def load_chart(text: str) -> Chart:
 
 @cache
 def load_released_chart(text: str) -> Chart:
-    """Load a released statechart straight from the parser's events, in a third of the time of ``load_chart``.
+    """Load a released statechart straight from the parser's events, which is faster than ``load_chart``.
 
     Every start of a node loads all of them. They never change, and a test shows that both ways give the same.
     """
-    open_collections: list[list[Any]] = [[]]
+    items: list[Any] = []
+    parents: list[tuple[list[Any], str | None]] = []
+    anchors: dict[str | None, object] = {}
     try:
         for event in iter(yaml.CSafeLoader(text).get_event, None):
             if isinstance(event, yaml.ScalarEvent):
-                open_collections[-1].append(event.value if event.style else _read_plain_scalar(event.value))
+                anchors[event.anchor] = value = event.value if event.style else _read_plain_scalar(event.value)
+                items.append(value)
             elif isinstance(event, yaml.CollectionStartEvent):
-                open_collections.append([])
+                parents.append((items, event.anchor))
+                items = []
             elif isinstance(event, yaml.CollectionEndEvent):
-                items = open_collections.pop()
                 is_mapping = isinstance(event, yaml.MappingEndEvent)
-                open_collections[-1].append(dict(zip(items[::2], items[1::2], strict=True)) if is_mapping else items)
-        [[document]] = open_collections
-    except (yaml.YAMLError, ValueError) as error:
+                value = dict(zip(items[::2], items[1::2], strict=True)) if is_mapping else items
+                items, anchor = parents.pop()
+                anchors[anchor] = value
+                items.append(value)
+            elif isinstance(event, yaml.AliasEvent):
+                items.append(anchors[event.anchor])
+        [document] = items
+    except (yaml.YAMLError, KeyError, ValueError) as error:
         raise ChartError(f"a released statechart is damaged; install SWOOSH again: {error}") from None
     return _build_chart(document)
 
