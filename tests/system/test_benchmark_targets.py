@@ -20,7 +20,7 @@ TINY_SIZES = {
     "bench-restore": ("--megabytes 1", ""),
     "bench-memory": ("--projects 20", ""),
     "bench-floods": (
-        "--rounds 1",
+        "--rounds 1 --flood haproxy",
         "floods.OTHERS=8 floods.FLOODING=64 floods.QUIET_SECONDS=2 floods.FLOOD_SECONDS=3 floods.AFTER_SECONDS=2",
     ),
     "growth": ("--nodes 1 --transitions 300", ""),
