@@ -116,6 +116,8 @@ class TargetResetter:
             RepositoryError: Git has failed.
         """
         repository, commit = self._repository, reset.commit.id
+        if hold := (await board.excerpt()).board.hold:  # the backup would be pushed before the cluster refuses
+            raise ValueError(f"nothing was changed, because {hold.reason}; `swoosh explain` says how to end that")
         if (await repository.read_branch_tips(reset.branch)).get(reset.branch) != reset.tip:
             raise ValueError(_format_target_moved_error(reset))
         for backup, discarded in reset.backup_tips_by_branch.items():

@@ -30,5 +30,5 @@ def explain_pending_push(task: BoardTask) -> str | None:
     if task.is_withheld:
         return f"{where}, and is not pushed before you allow that or approve it"
     if push.cause == PushCause.WITHHELD:
-        return f"{where}, and is pushed as soon as SWOOSH runs there"
+        return f"{where}, and is pushed as soon as SWOOSH runs there, unless the project is quarantined"
     return f"{where}, because the remote refuses the push: {to_one_line(push.reason)}"
