@@ -60,7 +60,7 @@ gates:
     except: &pass_a_hold
       [POLICY_BLOCK_CONFIRMED, PROJECT_CLOSED, ENVIRONMENT_EFFECT_CONFIRMED, ENVIRONMENT_EFFECT_REVERT_REQUESTED,
        ENVIRONMENT_EFFECT_REVERTED, TASKS_REMOVED, TASK_STOPPED, AGENTS_PAUSED, TASK_HELD, TASK_ATTEMPT_RECORDED,
-       BRIEF_CRITERION_UNMET, EXECUTION_PLAN_CHANGED]
+       TASK_STEERED, BRIEF_CRITERION_UNMET, EXECUTION_PLAN_CHANGED]
     except_if: &may_pass_a_hold
       COUNCIL_ROLE_RELEASED: [operator_signs, agent_signs]
       COUNCIL_MEMBER_EJECTED: [operator_signs]
@@ -76,8 +76,7 @@ gates:
       TASK_RULES_CHANGED: [protection_tightens]
       BUDGETS_SET: [budgets_tighten]
       TASKS_ADDED: [forge_reports]
-      TASK_EDITED: [forge_reports]
-      TASK_STEERED: [forge_reports]
+      TASK_EDITED: [forge_reports, task_follows_issue]
     code: QUARANTINED
   - name: paused
     closed_while: {pause: [PAUSED], license: [EXPIRED]}

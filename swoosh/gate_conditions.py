@@ -33,6 +33,13 @@ def forge_reports(c: Context[object]) -> bool:
 
 
 @condition
+def task_follows_issue(c: Context[HasTask]) -> bool:
+    """The task comes from an issue, whose newest text the next agent must read."""
+    task = c.regions.tasks.entries.get(c.inputs.task)
+    return task is not None and bool(task.source)
+
+
+@condition
 def agent_signs(c: Context[object]) -> bool:
     """An agent signs, or a node for an agent without a key."""
     return c.signer != c.principal or "agent" in c.roles

@@ -35,6 +35,7 @@ from cluster.agents.issues.policy.status_comment import (
 )
 from cluster.agents.issues.reader import IssueReader
 from cluster.agents.policy.notices import NoticeKind, UserNotice
+from cluster.agents.policy.refusals import is_refused_by_hold
 from cluster.agents.policy.tasks.dropping import format_dropped_dependency_warning, list_all_waiting_dependents
 from cluster.agents.policy.text import format_name_list, to_short_line
 from cluster.network.repositories import normalize_repository_address
@@ -73,6 +74,10 @@ class _CommentClaimedByOtherHelper(Exception):
 
     That helper also makes the writes that follow the comment.
     """
+
+
+class _StepHeld(Unavailable):
+    """Signals that a step waits for the end of the project's hold. The steps of other issues may still pass."""
 
 
 @dataclass(slots=True)
@@ -191,8 +196,7 @@ class IssueSync:
         self._passes += 1
         try:
             due = await self._find_due_issues()
-            for each in due:
-                await self._run_with_issue_backoff(each, self._take_due_steps)
+            await self._take_steps_of_all(due)
             await self._write_due_updates(due, is_urgent=is_urgent)
         except (ForgeError, ClientError) as error:
             if isinstance(error, ForgeUnusable):
@@ -310,6 +314,17 @@ class IssueSync:
 
     # --- steps on the board -------------------------------------------------------------------------------------------
 
+    async def _take_steps_of_all(self, due: list[_TrackedIssue]) -> None:
+        """Take all steps that pass a hold during it, since agents and mergers go on as soon as it ends."""
+        held: list[_StepHeld] = []
+        for each in due:
+            try:
+                await self._run_with_issue_backoff(each, self._take_due_steps)
+            except _StepHeld as error:
+                held.append(error)
+        if held:
+            raise held[0]
+
     async def _take_due_steps(self, issue: _TrackedIssue) -> None:
         board = await self._board.read()
         if issue.is_outdated or _find_next_step(issue, board):
@@ -332,7 +347,8 @@ class IssueSync:
         if isinstance(outcome, Unknown):
             raise Unavailable(outcome.reason)
         if isinstance(outcome, Refused) and not outcome.findings and outcome.code not in _STEP_SPECIFIC_REFUSAL_CODES:
-            raise Unavailable(f"the cluster refuses steps: {outcome} {outcome.help}".strip())
+            error = _StepHeld if is_refused_by_hold(outcome) else Unavailable
+            raise error(f"the cluster refuses steps: {outcome} {outcome.help}".strip())
         if after.tasks.get(issue.name) == board.tasks.get(issue.name):
             others = [
                 each for each in issue.refusals if isinstance(step, SteerTask) or isinstance(each.step, SteerTask)

@@ -650,11 +650,20 @@ def test_a_status_that_another_helper_posts_during_a_pass_is_not_posted_again(si
 
 
 @pytest.mark.parametrize("hold", [quarantine, pause])
-def test_what_happens_at_issues_in_a_hold_takes_effect_when_it_ends(followed, hold):
+def test_what_happens_at_issues_in_a_hold_is_on_the_board_before_work_goes_on(followed, hold):
+    followed.labelled()
+    followed.forge.close("grace", 2)
+    followed.labelled()
+    followed.wait()
     end = hold(followed.solo)
     followed.forge.close("grace", 1)
-    followed.labelled()
+    followed.forge.reopen("grace", 2)
+    followed.forge.edit_issue("grace", 3, text="Newer text")
+    followed.forge.comment("grace", 3, "Use SVG")
     followed.wait(300)
+    edited = followed.tasks["issue-3"]
+    assert followed.task().state == "DROPPED" and "issue-2" not in followed.tasks
+    assert "Newer text" in edited.text and "Use SVG" in edited.messages[-1].text
     end()
     followed.wait()
-    assert [task.state for _, task in sorted(followed.tasks.items())] == ["DROPPED", "OPEN"]
+    assert [task.state for _, task in sorted(followed.tasks.items())] == ["DROPPED", "OPEN", "OPEN"]
