@@ -55,8 +55,10 @@ def fork_servers():
 
 @pytest.fixture(autouse=True, scope="module")
 def fork_commands(request, fork_servers):
+    """The extended suite has the time to start every command as users do."""
+    is_fresh = request.config.option.markexpr == "extended" or request.node.get_closest_marker("fresh_processes")
     with pytest.MonkeyPatch.context() as patch:
-        if sys.platform == "linux" and not request.node.get_closest_marker("fresh_processes"):
+        if sys.platform == "linux" and not is_fresh:
             fork_servers.install(patch)
         yield
 
