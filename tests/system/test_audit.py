@@ -236,6 +236,10 @@ def test_missing_signatures_and_a_raised_rule_are_shown_and_fail_nothing(story: 
         for signer, step, more in (("alice", "TASK_DONE", {}), ("bob", "TASK_JUDGED", verdict)):
             inputs = {"task": "old", "commit": commit, **more}
             sure(await story.board(signer).client.propose(step, inputs=inputs, on_stale="resubmit"))
+        # No merger would merge it under the raised rule, so git has been faster.
+        parents = ("-p", DEFAULT_TARGET_BRANCH, "-p", commit)
+        merged = story.atlas.git("commit-tree", f"{DEFAULT_TARGET_BRANCH}^{{tree}}", *parents, "-m", "By hand")
+        story.atlas.git("branch", "--force", DEFAULT_TARGET_BRANCH, merged)
         sure(await story.board("op").configure(TaskRules("main", approvals=2)))
         await story.merge()
 

@@ -210,7 +210,8 @@ async def test_a_later_push_is_scanned_with_the_rules_of_its_time(story):
     sure(await story.board().change_rules(protected=[".github/"]))
     story.declines("", when="false")
     assert await story.push() and not story.has_published("evil")
-    assert WORKFLOW in (await story.task("parser")).reasons[-1]
+    task = await story.task("parser")
+    assert task.is_withheld and WORKFLOW in task.holds[-1] and not task.failures
 
 
 async def test_refused_content_goes_back_to_the_agent_in_the_remotes_words(story):
