@@ -55,11 +55,12 @@ def fill(home: Path, key: Key, transitions: int, projects: int) -> None:
         for index, its_term, data in stored.read_log(kv, store.position().index + 1, journal.last_index):
             store.commit_applied_entry(machine.apply(index, its_term, data))
         names = cycle([name_of(number) for number in range(projects)])
-        for number in range(1, transitions // TOGETHER + 1):
-            data, index = _entry(machine, key, list(islice(names, TOGETHER)), term), journal.last_index + 1
+        together = min(TOGETHER, projects)  # an entry has at most one proposal for each project
+        for number in range(1, transitions // together + 1):
+            data, index = _entry(machine, key, list(islice(names, together)), term), journal.last_index + 1
             journal.add(REGULAR + data, index, term)
             applied = machine.apply(index, term, data)
-            if len(applied.records) != TOGETHER:
+            if len(applied.records) != together:
                 raise ExpectationFailed(f"a generated entry was refused: {applied.outcomes}")
             store.commit_applied_entry(applied)
             if number % CUT_EVERY == 0:

@@ -23,7 +23,7 @@ TINY_SIZES = {
         "--rounds 1 --flood haproxy",
         "floods.OTHERS=8 floods.FLOODING=64 floods.QUIET_SECONDS=2 floods.FLOOD_SECONDS=3 floods.AFTER_SECONDS=2",
     ),
-    "growth": ("--nodes 1 --transitions 300", ""),
+    "growth": ("--transitions 300 --generated 4", ""),
     "bench-browser": ("--rounds 1", ""),
     "bench-pages": ("--pages 5 --rounds 1 --seconds 1", ""),
     "bench-agents": ("--row throughput --agents 2", "agents.PACE=module.Pace(0.1,0,0)"),
