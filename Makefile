@@ -400,8 +400,9 @@ $(STAMP): $(BIN)/uv pyproject.toml uv.lock
 	@UV_PROJECT_ENVIRONMENT=.venv $(LOCKED) sh -c '$(UV_SYNC) $$(rm $@ 2>/dev/null || echo --reinstall) && touch $@'
 
 .PHONY: test-tools
-test-tools: gitea go helm ## Install the programs that the slow suite drives: Gitea, Go, Helm, and from npm a coding agent, an inspector of MCP servers, axe-core, and tools for the API description
+test-tools: gitea go helm ## Install the programs that the slow suite drives: Gitea, Go, Helm, and from npm a coding agent, an inspector of MCP servers, axe-core, Mocha, and tools for the API description
 	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.177.3 @modelcontextprotocol/inspector@1.0.5 axe-core@4.14.1
+	@$(NPM_INSTALL) $(TOOLS)/mocha mocha@10.8.2
 	@$(NPM_INSTALL) $(TOOLS)/openapi openapi-typescript@7.13.0 typescript@5.9.3 @types/node@20.19.0 @redocly/cli@2.83.0
 
 .PHONY: agent-tools

@@ -12,6 +12,7 @@ from cluster.chaos.programs import UnsupportedOnMachine
 SOURCES = {
     "nginx": "Debian: nginx-light",
     "etcd": "3.5 or newer; Debian 13: etcd-server",
+    "mocha": "make test-tools",
     "promtool": "Debian: prometheus",
     "systemd-analyze": "Debian: systemd",
     "restate-server": "npm install --global @restatedev/restate-server",

@@ -38,7 +38,8 @@ def pytest_configure(config):
     if config.option.markexpr == FAST:
         os.environ["PATH"] = str(link_basic_programs(Path.home() / ".basic-programs"))
     else:
-        os.environ["PATH"] += os.pathsep + str(TEST_TOOLS / "go" / "bin")
+        folders = (TEST_TOOLS / "mocha/node_modules/.bin", os.environ["PATH"], TEST_TOOLS / "go/bin")
+        os.environ["PATH"] = os.pathsep.join(map(str, folders))
 
 
 def link_basic_programs(folder):
