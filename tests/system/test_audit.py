@@ -228,8 +228,10 @@ def test_a_tag_with_the_name_of_a_branch_cannot_empty_the_range(story: Story) ->
 
 
 def test_missing_signatures_and_a_raised_rule_are_shown_and_fail_nothing(story: Story) -> None:
+    tip = story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
+
     async def merge() -> None:
-        writer, commit = story.board("alice"), story.atlas.git("commit-tree", "main^{tree}", "-p", "main", "-m", "Old")
+        writer, commit = story.board("alice"), story.atlas.git("commit-tree", "main^{tree}", "-p", tip, "-m", "Old")
         sure(await writer.add([{"id": "old", "title": "Old"}]))
         sure(await writer.claim("old", agent="ada", seconds=60))
         verdict = {"verdict": "approve", "signature": "0" * 128}
@@ -237,11 +239,11 @@ def test_missing_signatures_and_a_raised_rule_are_shown_and_fail_nothing(story: 
             inputs = {"task": "old", "commit": commit, **more}
             sure(await story.board(signer).client.propose(step, inputs=inputs, on_stale="resubmit"))
         # No merger would merge it under the raised rule, so git has been faster.
-        parents = ("-p", DEFAULT_TARGET_BRANCH, "-p", commit)
-        merged = story.atlas.git("commit-tree", f"{DEFAULT_TARGET_BRANCH}^{{tree}}", *parents, "-m", "By hand")
-        story.atlas.git("branch", "--force", DEFAULT_TARGET_BRANCH, merged)
+        story.atlas.git("branch", "--force", DEFAULT_TARGET_BRANCH, commit)
         sure(await story.board("op").configure(TaskRules("main", approvals=2)))
         await story.merge()
+        task = (await writer.read()).tasks["old"]
+        assert task.state == "MERGED" and task.unapproved, task
 
     asyncio.run(merge())
     code, output = audit(story.atlas.path, f"{DEFAULT_TARGET_BRANCH}~1..{DEFAULT_TARGET_BRANCH}")

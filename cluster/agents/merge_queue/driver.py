@@ -109,13 +109,21 @@ class MergeQueueDriver:
             )
             merges.append(tip)
         approvals = await self._log.read_approvals()
+        # Holding work that somebody has put on the target by hand would prevent nothing. It is recorded as unapproved.
+        judged = [
+            each.name
+            for each in passed.batch
+            if approvals.is_approved(each.task, snapshot.rules)
+            or not await self._repository.has_ancestor(target.tip, each.task.commit)
+        ]
         held = [
             await self._approvals.hold_if_unapproved(
                 each.name, each.task, CommitChange(*ends), snapshot.rules, approvals
             )
             for each, ends in zip(passed.batch, pairwise([target.tip, *merges]), strict=True)
+            if each.name in judged
         ]
         if any(held):
             return
         await self._repository.store_merge_receipts(merges, self._messages.sign)
-        await self._keeper.move_target_branch(snapshot, target, tip, *(each.name for each in passed.batch))
+        await self._keeper.move_target_branch(snapshot, target, tip, *judged)
