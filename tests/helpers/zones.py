@@ -2,6 +2,7 @@
 
 import time
 from contextlib import contextmanager
+from importlib.resources import files
 
 import pytest
 
@@ -10,6 +11,7 @@ import pytest
 def local_zone(name):
     try:
         with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("TZDIR", str(files("tzdata") / "zoneinfo"))  # the system may have none
             patch.setenv("TZ", name)
             time.tzset()
             yield
