@@ -69,6 +69,7 @@ gates:
       EXECUTION_APPROVAL_RECORDED: [operator_rejects]
       TASK_RETURNED: [operator_signs, owner_signs]
       TASK_JUDGED: [operator_rejects]
+      BRIEF_STEERED: [person_objects]
       TASK_REOPENED: [operator_takes_back, forge_reports]
       TASK_DROPPED: [operator_signs, forge_reports]
       TASKS_REVISED: [operator_drops]
@@ -1291,6 +1292,18 @@ project:
       logged: [task, criterion]
       effect: mark_criterion_unmet
       why: A person finds a criterion unmet, whatever the verifier has said. It is planned again.
+    BRIEF_STEERED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      guards: [events_unhandled, brief_verdict_possible]
+      inputs: BriefSteering
+      entry: entries.task
+      unseen: true
+      logged: [task, verdict, subject, by]
+      effect: steer_brief
+      why: A person with rights at the forge accepts or rejects the plan for a brief, or finds a criterion unmet.
     TASKS_REMOVED:
       region: tasks
       from: [OPEN]

@@ -5589,6 +5589,28 @@ components:
         "transition": {"type": "string", "enum": ["BRIEF_CRITERION_UNMET"]}
         "inputs": {"$ref": "#/components/schemas/BriefCriterionUnmetInputs"}
 
+    BriefSteeredInputs:
+      description: "Gives a verdict that a person has written in the issue of a brief."
+      type: "object"
+      required: ["task", "verdict", "subject", "by", "events"]
+      properties:
+        "task": {"type": "string", "description": "The id of the brief: a key of `Tasks.Entries`."}
+        "verdict": {"type": "string", "description": "`approve` or `reject` for a plan, or `unmet` for a criterion."}
+        "subject": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The plan that the person has seen, copied from the brief's `Evidence`. For `unmet`, the criterion's id."}
+        "by": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The person's name at the forge, such as `gitea:grace`. You must check their rights there yourself."}
+        "events": {"type": "object", "additionalProperties": {"type": "integer", "minimum": 0, "maximum": 253402300799999}, "maxProperties": 200, "description": "The comment with the verdict, as in `TASK_STEERED`."}
+        "reason": {"type": "string", "maxLength": 4096, "description": "The person's text, which may be empty only for `approve`."}
+      additionalProperties: false
+      examples: [{"task": "brief", "verdict": "approve", "subject": "plan:1", "by": "gitea:grace", "events": {"comment-34": 1767225600000}}]
+
+    BriefSteeredStep:
+      description: "A person with rights at the forge accepts or rejects the plan for a brief, or finds a criterion unmet. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["BRIEF_STEERED"]}
+        "inputs": {"$ref": "#/components/schemas/BriefSteeredInputs"}
+
     TasksRemovedInputs:
       description: "Lists the finished tasks to remove."
       type: "object"
@@ -6400,6 +6422,7 @@ components:
         - {"$ref": "#/components/schemas/BriefPlannedStep"}
         - {"$ref": "#/components/schemas/BriefVerifiedStep"}
         - {"$ref": "#/components/schemas/BriefCriterionUnmetStep"}
+        - {"$ref": "#/components/schemas/BriefSteeredStep"}
         - {"$ref": "#/components/schemas/TasksRemovedStep"}
         - {"$ref": "#/components/schemas/ExecutionQuorumLostStep"}
         - {"$ref": "#/components/schemas/ControlRecoveredStep"}

@@ -9,6 +9,7 @@ import swoosh.gate_conditions
 import swoosh.regions.backups
 import swoosh.regions.board.adding
 import swoosh.regions.board.attempts
+import swoosh.regions.board.brief_steering
 import swoosh.regions.board.briefs
 import swoosh.regions.board.checks
 import swoosh.regions.board.claims

@@ -14,7 +14,7 @@ from swoosh.catalog import Context, condition
 from swoosh.guards import signed_by_operator
 from swoosh.inputs import HasTask
 from swoosh.principal import WHOOSH_CALLER_PREFIX
-from swoosh.regions.board import editing, settings, usage, verdicts
+from swoosh.regions.board import brief_steering, editing, settings, usage, verdicts
 from swoosh.regions.execution import Approval
 from swoosh.state import Budget, ForgeKind, TaskRules
 
@@ -56,6 +56,12 @@ def owner_signs(c: Context[HasTask]) -> bool:
 def operator_rejects(c: Context[verdicts.VerdictWithCommands | Approval]) -> bool:
     """An operator rejects the work."""
     return signed_by_operator(c) and c.inputs.verdict == verdicts.REJECT
+
+
+@condition
+def person_objects(c: Context[brief_steering.BriefSteering]) -> bool:
+    """A person rejects a plan, or finds a criterion unmet."""
+    return c.inputs.verdict != verdicts.APPROVE
 
 
 @condition

@@ -143,6 +143,7 @@ BRIEF_ADDED: {task: maps, title: "An atlas", text: "Draw maps from GeoJSON files
 BRIEF_REVISED: {task: maps, title: "An atlas", text: "Draw maps from GeoJSON files. Write them as SVG."}
 BRIEF_PLANNED: {task: maps, revision: 2, criteria: [{id: draws-svg, text: "A GeoJSON file becomes an SVG map.", quote: "Write them as SVG.", tasks: [svg-export]}], proposal: [{id: svg-export, title: "Write maps as SVG"}]}
 BRIEF_VERIFIED: {task: verify-maps, revision: 2, commit: *merge, results: [{id: draws-svg, verdict: met, evidence: "Ran atlas draw world.json, and opened world.svg."}]}
+BRIEF_STEERED: {task: brief, verdict: approve, subject: "plan:1", by: "gitea:grace", events: {comment-34: 1767225600000}}
 BRIEF_CRITERION_UNMET: {task: brief, criterion: draws, reason: "The map stays empty for polygons."}
 TASKS_REMOVED: {tasks: [parser], archived: true}
 EXECUTION_QUORUM_LOST: {}

@@ -1099,6 +1099,24 @@ class Board:
         }
         return await self._propose_step("TASK_STEERED", idem_key, task=task, **command)
 
+    async def steer_brief(
+        self,
+        task: str,
+        verdict: str,
+        subject: str,
+        reason: str = "",
+        *,
+        by: str,
+        events: Mapping[str, int],
+        idem_key: str | None = None,
+    ) -> Outcome:
+        """Pass on the ``verdict`` that the person ``by`` has given on a brief at the forge. Needs statechart 10.
+
+        It is ``approve`` or ``reject`` for the plan ``subject``, or ``unmet`` for the criterion with that id.
+        """
+        given = {"verdict": verdict, "subject": subject, "reason": reason, "by": by, "events": dict(events)}
+        return await self._propose_step("BRIEF_STEERED", idem_key, task=task, **given)
+
     async def _propose_with_signed_statement(
         self, transition: str, idem_key: str | None, statement: bytes, inputs: dict[str, Any]
     ) -> Outcome:

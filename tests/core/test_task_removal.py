@@ -153,7 +153,7 @@ _VALUES = {
     **dict.fromkeys(("reason", "title", "text", "answer", "agent", "by", "branch", "evidence"), TEXT),
     **{"lease_ms": 60_000, "number": 1, "url": URL, "merged": OTHER, "verdict": "approve", "kind": "question"},
     **{"events": {"comment-1": 1}, "action": "retry", "role": "review", "outcome": "failed", "started_ms": 1},
-    **{"revision": 1, "results": [], "criterion": "c1"},
+    **{"revision": 1, "results": [], "criterion": "c1", "subject": "plan:1"},
 }
 _ABOUT_ONE_TASK = [
     row.name

@@ -136,6 +136,8 @@ def edges_of_a_council_on_the_board() -> set[Edge]:
     results = [{"id": "a", "verdict": "met", "evidence": "Ran it."}]
     story.does("bob", "BRIEF_VERIFIED", task="verify-brief", revision=2, commit="1" * 40, results=results)
     story.does("op", "BRIEF_CRITERION_UNMET", task="brief", criterion="a", reason="It is slow.")
+    comment = {"by": "gitea:grace", "events": {"comment-1": 1}}
+    story.does("op", "BRIEF_STEERED", task="brief", verdict="unmet", subject="a", reason="Very.", **comment)
     story.set_roles("pol", ["operator", "policy"])
     story.add("keys", "build")
     story.advance()

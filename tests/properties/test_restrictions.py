@@ -7,7 +7,7 @@ from tests.helpers.charts import released_chart
 from tests.properties.restriction_cases import add, build_cases, build_world
 from tests.properties.restriction_search import move, read_table, search
 
-NEEDS_A_RUNNING_COUNCIL = {"BRIEF_CRITERION_UNMET"}
+NEEDS_A_RUNNING_COUNCIL = {"BRIEF_CRITERION_UNMET", "BRIEF_STEERED"}
 """Lists the ways in the table that no case can reach."""
 
 

@@ -25,6 +25,7 @@ _VERB_BY_TRANSITION = {
     "BRIEF_PLANNED": "proposed a plan for",
     "BRIEF_VERIFIED": "gave its verdicts in",
     "BRIEF_CRITERION_UNMET": "found a criterion unmet in",
+    "BRIEF_STEERED": "found a criterion unmet in",  # other verdicts have verbs of their own
     "TASK_EDITED": "edited",
     "TASKS_REVISED": "revised",
     "TASK_CLAIMED": "claimed",
