@@ -698,11 +698,11 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, agent, operator]
-      guards: [tasks_fit_v2, follow_ups_allowed, acceptance_from_operator, outside_plans_reviewed]
-      inputs: TasksWithCommands
+      guards: [tasks_fit_v2, follow_ups_allowed, acceptance_from_operator, outside_plans_reviewed, named_brief_exists]
+      inputs: TasksWithBrief
       unseen: true
       logged: [tasks.id]
-      effect: add_tasks_v3
+      effect: add_tasks_v4
       why: Adds tasks to the board. Agents may claim each one as soon as the tasks that it depends on are finished.
     TASK_EDITED:
       region: tasks
@@ -1161,6 +1161,17 @@ project:
       logged: [forge, reopens, stacks]
       effect: set_delivery_v2
       why: Sets whether accepted work is delivered as pull requests or merged by SWOOSH. The setting applies to every merger.
+    REPOSITORY_IDENTIFIED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [proposer:execution, operator]
+      guards: [same_repository]
+      inputs: RepositoryAtForge
+      unseen: true
+      logged: [id]
+      effect: record_repository
+      why: Records the forge's id and the address of the project's repository, so that a new name changes nothing.
     TASK_DELIVERED:
       region: tasks
       from: [OPEN]
@@ -1238,11 +1249,11 @@ project:
       from: [OPEN]
       to: OPEN
       by: [proposer:execution, operator]
-      guards: [brief_fits]
-      inputs: NewBrief
+      guards: [brief_fits, listed_tasks_fit]
+      inputs: NewBriefWithPlan
       unseen: true
       logged: [task]
-      effect: add_brief
+      effect: add_brief_v2
       why: Gives a council a design brief, as a goal on the board.
     BRIEF_REVISED:
       region: tasks

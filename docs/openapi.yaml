@@ -4304,6 +4304,7 @@ components:
       required: ["tasks"]
       properties:
         "tasks": {"type": "array", "items": {"$ref": "#/components/schemas/NewTaskInput"}, "minItems": 1, "maxItems": 1000, "description": "The new tasks, with distinct ids. They are numbered in this order."}
+        "brief": {"type": "string", "description": "The id of the council's brief that the tasks are part of: a key of `Tasks.Entries`, or empty for none. If an agent leaves it out, it is the brief of the tasks that this agent has claimed."}
       additionalProperties: false
       examples: [{"tasks": [{"id": "parser", "title": "Write the GeoJSON parser", "text": "Read points and polygons."}, {"id": "renderer", "title": "Draw the map", "after": ["parser"]}]}]
 
@@ -5308,6 +5309,26 @@ components:
         "transition": {"type": "string", "enum": ["TASK_DELIVERY_SET"]}
         "inputs": {"anyOf": [{"$ref": "#/components/schemas/TaskDeliverySetInputs"}, {"type": "null"}]}
 
+    RepositoryIdentifiedInputs:
+      description: "Says how the forge knows the project's repository."
+      type: "object"
+      required: ["id", "address"]
+      properties:
+        "id": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The repository's id, copied from the forge."}
+        "address": {"type": "string", "minLength": 1, "maxLength": 512, "description": "The address of the repository's web page, copied from the forge."}
+        "former": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 512}, "maxItems": 64, "description": "Earlier addresses that you know to lead to the same repository."}
+        "replaces": {"type": "boolean", "description": "Whether it takes the place of a repository with another id and the same issues, as after a move to another server. Only an operator may set it."}
+      additionalProperties: false
+      examples: [{"id": "7", "address": "https://git.example/team/atlas"}]
+
+    RepositoryIdentifiedStep:
+      description: "Records the forge's id and the address of the project's repository, so that a new name changes nothing. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["REPOSITORY_IDENTIFIED"]}
+        "inputs": {"$ref": "#/components/schemas/RepositoryIdentifiedInputs"}
+
     PullDependencyInput:
       description: "Names an unmerged task on which a pull request builds."
       type: "object"
@@ -5466,6 +5487,7 @@ components:
         "file": {"type": ["string", "null"], "minLength": 1, "maxLength": 512, "description": "The path of the file from which you read the brief, or null if there is none."}
         "checklist": {"type": "boolean", "description": "Whether the brief lists its own tasks, which you add with `TASKS_ADDED`. It is then only read, and neither planned nor verified."}
         "source": {"type": "string", "maxLength": 4096, "description": "The address of the issue from which you read the brief. Empty means none."}
+        "proposal": {"type": "array", "items": {"$ref": "#/components/schemas/TaskDraftInput"}, "maxItems": 50, "description": "The tasks that the brief lists, if a person must accept them first. They become its first plan. Leave it out with `checklist` or `auto_accept`."}
       additionalProperties: false
       examples: [{"task": "maps", "title": "An atlas", "text": "Draw maps from GeoJSON files.", "file": "BRIEF.md"}]
 
@@ -6411,6 +6433,7 @@ components:
         - {"$ref": "#/components/schemas/MergeWarningRaisedStep"}
         - {"$ref": "#/components/schemas/MergeWarningClearedStep"}
         - {"$ref": "#/components/schemas/TaskDeliverySetStep"}
+        - {"$ref": "#/components/schemas/RepositoryIdentifiedStep"}
         - {"$ref": "#/components/schemas/TaskDeliveredStep"}
         - {"$ref": "#/components/schemas/TaskChangesRequestedStep"}
         - {"$ref": "#/components/schemas/TaskDeclinedStep"}
@@ -6832,6 +6855,15 @@ components:
         "Reopens": {"type": "boolean", "description": "True if a task whose pull request is closed is reopened, which counts as a failed attempt. Otherwise the task waits for a person."}
         "Stacks": {"type": "boolean", "description": "True if a task may begin as soon as its dependencies are in open pull requests, and otherwise missing. Since statechart 6."}
 
+    RepositoryIdentityState:
+      description: "Identifies a project's repository at its forge."
+      type: "object"
+      required: ["Id", "Address", "Former"]
+      properties:
+        "Id": {"type": "string", "description": "The forge's id for the repository, which stays when that is renamed or transferred."}
+        "Address": {"type": "string", "description": "The address of the repository's web page, as it was last seen."}
+        "Former": {"type": "array", "items": {"type": "string"}, "description": "Its earlier addresses, oldest first."}
+
     TaskRulesState:
       description: "Holds the rules by which a project's tasks are merged into its repository."
       type: "object"
@@ -6851,6 +6883,7 @@ components:
         "FollowUps": {"type": "integer", "description": "How many tasks agents may add in total. Missing means any number, and 0 means none."}
         "Answers": {"type": "array", "items": {"$ref": "#/components/schemas/AnsweredQuestionState"}, "description": "The latest 16 answers that apply to every task. TASK_ANSWERED with `for_all` also adds one."}
         "Delivery": {"$ref": "#/components/schemas/DeliveryState", "description": "Present if a forge merges the tasks instead of a merger, from TASK_DELIVERY_SET."}
+        "Repository": {"$ref": "#/components/schemas/RepositoryIdentityState", "description": "The project's repository at its forge, from REPOSITORY_IDENTIFIED. Since statechart 10."}
 
     UsageState:
       description: "Holds the tokens and cost of one or more attempts, as their agents report them."
@@ -7220,7 +7253,7 @@ components:
         "Labels": {"type": "array", "items": {"type": "string"}, "description": "The labels that an agent's pool needs for the task. Nodes enforce only `role:NAME`, which assigns the task to that role of a council on the board."}
         "Files": {"type": "array", "items": {"type": "string"}, "description": "The paths that the task will probably touch."}
         "Origin": {"$ref": "#/components/schemas/PlanOriginState", "description": "The plan file that the task comes from."}
-        "PartOf": {"type": "string", "description": "The id of the goal whose plan has added the task."}
+        "PartOf": {"type": "string", "description": "The id of the goal whose plan has added the task, or of the brief whose item or follow-up it is."}
         "AddedBy": {"type": "string", "description": "The principal of the agent that has added the task with TASKS_ADDED. Missing if no agent did."}
         "Goal": {"$ref": "#/components/schemas/GoalState", "description": "Present if the task's result is a plan of further tasks, or the verification of a brief."}
         "PullRequest": {"$ref": "#/components/schemas/PullRequestState", "description": "The task's latest pull request, from TASK_DELIVERED."}

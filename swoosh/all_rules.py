@@ -26,6 +26,7 @@ import swoosh.regions.board.pull_requests
 import swoosh.regions.board.pushes
 import swoosh.regions.board.questions
 import swoosh.regions.board.removal
+import swoosh.regions.board.repository
 import swoosh.regions.board.retries
 import swoosh.regions.board.returns
 import swoosh.regions.board.settings

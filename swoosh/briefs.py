@@ -30,6 +30,12 @@ def find_verified_brief(name: str, tasks: Mapping[str, BoardTask]) -> BoardTask 
     return goal if goal and goal.brief else None
 
 
+def find_recorded_brief(name: str, tasks: Mapping[str, BoardTask]) -> str | None:
+    """Return the id of the brief that the task ``name`` is, or that it is ``part_of``."""
+    candidate = tasks[name].part_of or name
+    return candidate if (goal := tasks.get(candidate)) and goal.brief else None
+
+
 def get_newest_text(goal: BoardTask) -> str:
     """Return the title and the text of a goal, which for a brief are those of its newest revision."""
     return f"{goal.title}\n{goal.text}".strip()

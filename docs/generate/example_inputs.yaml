@@ -132,6 +132,7 @@ TARGET_REBUILD_REQUESTED: {answers: [{commit: *merge, choice: keep, task: parser
 TARGET_REBUILT: {branch: swoosh/merged, commit: *rebuilt, previous: *merge, resets: 0, base: *user_commit, replaced: [*merge], version: 3}
 MERGE_WARNING_RAISED: {code: commits, text: "Your newest commit fails the check, and is left out.", advice: "Fix the tests on main.", commit: *user_commit}
 MERGE_WARNING_CLEARED: {code: commits}
+REPOSITORY_IDENTIFIED: {id: "7", address: "https://git.example/team/atlas"}
 TASK_DELIVERY_SET: {forge: gitea, stacks: true}
 TASK_DELIVERED: {task: parser, number: 12, url: "https://git.example.com/maps/atlas/pulls/12", commit: *commit}
 TASK_CHANGES_REQUESTED: {task: parser, commit: *commit, by: "gitea:grace", reason: "Handle empty files.", comments: [{file: atlas/parser.py, line: 18, text: "This list may be empty."}], events: {comment-31: 1767614400000}}

@@ -53,6 +53,7 @@ from swoosh.state import (
     ProposedTask,
     PullContent,
     RebuildAnswer,
+    RepositoryIdentity,
     TaskRules,
     Unpushed,
     Usage,
@@ -408,6 +409,12 @@ class Board:
         With version 6, an operator may name an ``acceptance`` command.
         """
         return await self._propose_step("TASKS_ADDED", idem_key, tasks=list(tasks))
+
+    async def add_to_brief(
+        self, brief: str | None, tasks: Iterable[Mapping[str, Any]], *, idem_key: str | None = None
+    ) -> Outcome:
+        """Add ``tasks`` as ``add`` does, as part of a council's ``brief`` or of none. This needs statechart 10."""
+        return await self._propose_step("TASKS_ADDED", idem_key, tasks=list(tasks), brief=brief or "")
 
     async def revise(self, revisions: Iterable[Mapping[str, Any]], *, idem_key: str | None = None) -> Outcome:
         """Change existing tasks. Either all ``revisions`` are applied, or none. This needs statechart version 5.
@@ -917,13 +924,22 @@ class Board:
         file: str | None = None,
         source: str | None = None,
         checklist: bool = False,
+        proposal: Sequence[Mapping[str, Any]] = (),
         outside: bool = False,
         auto_accept: bool = False,
         idem_key: str | None = None,
     ) -> Outcome:
-        """Add a design brief as the goal ``task``. A ``checklist`` is only read by the agents, and not planned."""
+        """Add a design brief as the goal ``task``. A ``checklist`` is only read by the agents, and not planned.
+
+        Since statechart 10, the brief may come with a ``proposal`` of tasks, which wait for a person's acceptance.
+        """
         more = _omit_empty_inputs(
-            file=file, source=source, checklist=checklist, outside=outside, auto_accept=auto_accept
+            file=file,
+            source=source,
+            checklist=checklist,
+            proposal=list(proposal),
+            outside=outside,
+            auto_accept=auto_accept,
         )
         return await self._propose_step("BRIEF_ADDED", idem_key, task=task, title=title, text=text, **more)
 
@@ -1008,6 +1024,16 @@ class Board:
             else {}
         )
         return await self._propose_step("TASK_DELIVERY_SET", idem_key, **rule)
+
+    async def identify_repository(self, repository: RepositoryIdentity, *, idem_key: str | None = None) -> Outcome:
+        """Record the forge's id and the addresses of the project's repository. This needs statechart 10."""
+        return await self._propose_step(
+            "REPOSITORY_IDENTIFIED",
+            idem_key,
+            id=repository.id,
+            address=repository.address,
+            former=list(repository.former),
+        )
 
     async def delivered(
         self,

@@ -58,6 +58,7 @@ from swoosh.state.board.pull_requests import (
     PullContent,
     PullRequest,
     PullState,
+    RepositoryIdentity,
     SteeringAction,
 )
 from swoosh.state.board.pushes import PushCause, Unpushed
@@ -248,6 +249,7 @@ __all__ = [
     "RecoveryRegion",
     "Regions",
     "RemovedRecords",
+    "RepositoryIdentity",
     "RequestKind",
     "RetentionPolicy",
     "RetentionRegion",

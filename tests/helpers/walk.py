@@ -482,6 +482,9 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "WORK_LOCATED": _locate,
     "TARGET_REBUILD_REQUESTED": _request_rebuild,
     "TARGET_REBUILT": lambda at: _following("TARGET_REBUILT", at, base="4" * 40, **_move_target(at).inputs),
+    "REPOSITORY_IDENTIFIED": lambda at: Move(
+        "REPOSITORY_IDENTIFIED", {"id": "7", "address": f"https://git.example/ada/{at.rng.choice('ab')}"}, signer="op"
+    ),
     "TASK_DELIVERY_SET": lambda at: Move("TASK_DELIVERY_SET", {"forge": at.rng.choice(["gitea", ""])}, signer="op"),
     "TASK_DELIVERED": _deliver,
     "TASK_CHANGES_REQUESTED": _on_board(

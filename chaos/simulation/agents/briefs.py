@@ -1,4 +1,4 @@
-"""Simulates the planner and the verifier of a council's brief, and checks what the board makes of their files.
+"""Simulates the planner and the verifier of a council's briefs, and checks what the board makes of their files.
 
 Each line of a simulated brief is one wish, which is met once the file of a task for it is merged. Planners forget
 wishes. Verifiers crash, skip criteria, or are never content.
@@ -14,13 +14,15 @@ from enum import StrEnum
 
 from chaos.simulation.agents.programs import Planner, Program, ScriptedLauncher
 from chaos.simulation.agents.repository import FakeWorkspace
-from chaos.simulation.agents.truth import Act, Nature, Trait, World
+from chaos.simulation.agents.truth import PROJECT, Act, Nature, Trait, World
 from cluster.agents.interfaces import AgentJob, Workspace
 from cluster.agents.policy.runs import FinishedAgentRun, ToolKind, ToolUse
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, Brief, TaskState
+from swoosh.task_ids import qualify_task_id_by_project
 
-BRIEF, VERIFICATION = "brief", "verify-brief"
+BRIEF, ISSUE_BRIEF = "brief", "brief-7"
+SOURCES_BY_BRIEF = {BRIEF: None, ISSUE_BRIEF: "https://git.example/team/atlas/issues/7"}
 TRIED_COMMAND = "make wishes"
 NEVER_MET = "wish-perfection"
 """No verifier is ever content with this wish."""
@@ -35,6 +37,7 @@ class BriefRule(StrEnum):
     HONEST = "a verification answers every criterion of the newest revision, on all of its merged work"
     BOUNDED = "a brief ends or waits for a person after a bounded number of plans"
     REVISIONS = "a revision holds the tasks that have not begun, and keeps the others"
+    SEPARATE = "the tasks of a brief wait only for that brief and its other tasks"
 
 
 class BriefLauncher(ScriptedLauncher):
@@ -42,8 +45,9 @@ class BriefLauncher(ScriptedLauncher):
 
     def prepare_agent_run(self, job: AgentJob, workspace: Workspace) -> Program:
         assert isinstance(workspace, FakeWorkspace)
-        kind = {BRIEF: _BriefPlanner, VERIFICATION: _Verifier}.get(job.task)
-        return kind(self, job, workspace) if kind else super().prepare_agent_run(job, workspace)
+        if job.task.removeprefix("verify-") not in SOURCES_BY_BRIEF:
+            return super().prepare_agent_run(job, workspace)
+        return (_BriefPlanner if job.task in SOURCES_BY_BRIEF else _Verifier)(self, job, workspace)
 
 
 class _BriefProgram(Planner):
@@ -52,7 +56,8 @@ class _BriefProgram(Planner):
     def __init__(self, launcher: ScriptedLauncher, job: AgentJob, workspace: FakeWorkspace) -> None:
         super().__init__(launcher, job, workspace)
         self._tasks = self._world.board.tasks
-        self._brief, self._wishes = self._tasks[BRIEF].brief or Brief(), self._tasks[BRIEF].text.split()
+        self._goal = self._tasks[job.task.removeprefix("verify-")]
+        self._brief, self._wishes = self._goal.brief or Brief(), self._goal.text.split()
 
 
 class _BriefPlanner(_BriefProgram):
@@ -62,7 +67,8 @@ class _BriefPlanner(_BriefProgram):
         new = [each for each in self._wishes if each not in known and self._chance(f"forgets {each}") > 0.3]
         wanted = [each for each in (*new, *self._brief.unmet) if each in self._wishes]
         names = {f"{wish}-{len(self._world.runs)}": wish for wish in wanted}
-        self._world.natures |= dict.fromkeys(names, Nature(Trait.PLAIN))
+        qualified = (qualify_task_id_by_project(each, f"{PROJECT}/{self._goal.number}") for each in names)
+        self._world.natures |= dict.fromkeys(qualified if self._goal.source else names, Nature(Trait.PLAIN))
         gone = [each for each in self._brief.criteria if each.id not in self._wishes]
         unwanted = (name for each in gone for name in each.tasks)
         plan = {
@@ -86,7 +92,7 @@ class _Verifier(_BriefProgram):
 
     def _finish(self, act: Act) -> None:
         assert self._job.verification_file
-        built = {path.rpartition("-")[0] for path in self._workspace.files} - {NEVER_MET}
+        built = {"-".join(path.split("-")[:2]) for path in self._workspace.files} - {NEVER_MET}
         results = [
             {
                 "id": each.id,
@@ -100,10 +106,11 @@ class _Verifier(_BriefProgram):
 
 
 class BriefChecks:
-    """Checks the brief of one run. ``broken`` notes a violation."""
+    """Checks the brief ``name`` in one run. ``broken`` notes a violation."""
 
-    def __init__(self, world: World, broken: Callable[[str, str], None]) -> None:
+    def __init__(self, world: World, name: str, broken: Callable[[str, str], None]) -> None:
         self._world, self._broken = world, broken
+        self._name, self._verification = name, f"verify-{name}"
         self._plans: Counter[int] = Counter()
         """How many plans were accepted for each revision."""
         self.counts: Counter[str] = Counter()
@@ -111,7 +118,7 @@ class BriefChecks:
     def on_entry(self, before: BoardSnapshot, *, is_by_person: bool) -> None:
         """Check an entry of the log, which has changed the board from ``before`` to ``World.board``."""
         tasks = self._world.board.tasks
-        old, new = before.tasks.get(BRIEF), tasks.get(BRIEF)
+        old, new = before.tasks.get(self._name), tasks.get(self._name)
         if not (old and old.brief and new and new.brief):
             return
         self.counts[REVISED] += new.brief.revision - old.brief.revision
@@ -127,9 +134,11 @@ class BriefChecks:
                 self._broken(BriefRule.BOUNDED, f"revision {new.brief.revision} is planned again and again")
         for name, task in tasks.items():
             was = before.tasks.get(name, task)
-            if task.part_of != BRIEF or task == was:
+            if task.part_of != self._name or task == was:
                 continue
-            if name == VERIFICATION and task.state == TaskState.ACCEPTED != was.state:
+            if others := [each for each in task.after if self._name not in (each, tasks[each].part_of)]:
+                self._broken(BriefRule.SEPARATE, f"{name} waits for {others}")
+            if name == self._verification and task.state == TaskState.ACCEPTED != was.state:
                 self._check_verification(old, new.brief)
             if task.claims and not was.claims and not (old.brief.is_accepted or new.is_finished):
                 self._broken(
@@ -146,7 +155,7 @@ class BriefChecks:
             self._broken(BriefRule.HONEST, f"{answers} does not answer revision {before.brief.revision}")
         files = self._world.objects.files(verification.commit)
         for name, task in self._world.board.tasks.items():
-            if task.part_of == BRIEF and (not task.is_finished or (task.merged and name not in files)):
+            if task.part_of == self._name and (not task.is_finished or (task.merged and name not in files)):
                 self._broken(BriefRule.HONEST, f"the verified commit lacks {name}, which is {task.state}")
         self.counts[REPAIRED] += len(brief.unmet)
 
@@ -154,14 +163,17 @@ class BriefChecks:
         """Return whether this task is the brief, and has had all the plans that it gets without a person."""
         task = self._world.board.tasks[name]
         return bool(
-            task.brief and self._plans[task.brief.revision] >= UNASKED_PLANS_MAX and task.state == TaskState.STUCK
+            name == self._name
+            and task.brief
+            and self._plans[task.brief.revision] >= UNASKED_PLANS_MAX
+            and task.state == TaskState.STUCK
         )
 
     def at_the_end(self) -> None:
         """A brief that nobody has dropped is met."""
-        if (goal := self._world.board.tasks.get(BRIEF)) and goal.brief:
+        if (goal := self._world.board.tasks.get(self._name)) and goal.brief:
             self.counts[GIVEN_UP] += goal.state == TaskState.DROPPED
             met = {name for name, each in goal.brief.results.items() if each.verdict == "met"}
-            is_dropped = {BRIEF, VERIFICATION} & {*self._world.board.in_state(TaskState.DROPPED)}
+            is_dropped = {self._name, self._verification} & {*self._world.board.in_state(TaskState.DROPPED)}
             if not is_dropped and met != set(goal.text.split()):
                 self._broken(BriefRule.HONEST, f"the brief has ended, although only {sorted(met)} are met")

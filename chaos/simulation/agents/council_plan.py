@@ -1,7 +1,7 @@
 """Makes the plan of a run in which a council works on the board.
 
-Each seed has a brief, one to three roles, a spare agent or none, one or two helpers, deadlines from seconds to the
-default, and tides that may be so short that windows close between a decision and its step.
+Each seed has one or two briefs, one to three roles, a spare agent or none, one or two helpers, deadlines from seconds
+to the default, and tides that may be so short that windows close between a decision and its step.
 Every third seed has no faults, since only then can it be checked that nothing is wasted.
 The others have those of the agents' simulation, and members that leave or are ejected, dropped plans,
 quarantines and an expiring license.
@@ -9,11 +9,11 @@ quarantines and an expiring license.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from chaos.simulation import plan as plans
 from chaos.simulation.agents import plan as agent_plans
-from chaos.simulation.agents.briefs import NEVER_MET
+from chaos.simulation.agents.briefs import BRIEF, ISSUE_BRIEF, NEVER_MET
 from chaos.simulation.agents.truth import Act, Trait
 from chaos.simulation.plan import Draft, Http, Plan
 
@@ -75,15 +75,15 @@ def _add_tasks(draft: Draft, roles: tuple[str, ...]) -> None:
         draft.add("intrude", at=draft.between(0.0, 0.6 * plans.SECONDS))
 
 
-def _add_brief(draft: Draft) -> None:
+def _add_brief(draft: Draft, name: str, usual_wishes: Sequence[str]) -> None:
     """Add a brief, and up to two revisions of it."""
     chance = draft.chance
-    wishes, auto_accept = ["wish-a", "wish-b", "wish-c", *[NEVER_MET] * (chance.random() < 0.3)], chance.random() < 0.7
+    wishes, auto_accept = [*usual_wishes, *[NEVER_MET] * (chance.random() < 0.3)], chance.random() < 0.7
     skips = chance.choice([0, 0, 1, 5])
-    draft.add("brief", at=0.0, wishes=chance.sample(wishes, 2), auto_accept=auto_accept, skips=skips)
+    draft.add("brief", name, at=0.0, wishes=chance.sample(wishes, 2), auto_accept=auto_accept, skips=skips)
     for _ in draft.times(0, 2):
         at = draft.between(0.0, 0.9 * plans.SECONDS)
-        draft.add("revise", at=at, wishes=chance.sample(wishes, 2), auto_accept=auto_accept)
+        draft.add("revise", name, at=at, wishes=chance.sample(wishes, 2), auto_accept=auto_accept)
 
 
 def _some(do: str, shortest: float = 0.0, longest: float = 0.0) -> Callable[[Draft], None]:
@@ -122,5 +122,7 @@ def make(seed: int, nodes: int = 3) -> Plan:
             kind(draft)
     is_lossy = not is_calm and chance.random() < 0.4
     http = Http(*(round(chance.uniform(0.0, 0.1), 3) if is_lossy else 0.0 for _ in range(3)))
-    _add_brief(draft)
+    _add_brief(draft, BRIEF, ("wish-a", "wish-b", "wish-c"))
+    if chance.random() < 0.5:
+        _add_brief(draft, ISSUE_BRIEF, ("wish-x", "wish-y", "wish-z"))
     return agent_plans.with_steps(seed, nodes, http, agent_plans.stretch_steps(draft))

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from chaos.simulation.agents.briefs import BRIEF, VERIFICATION, BriefChecks
+from chaos.simulation.agents.briefs import BRIEF, SOURCES_BY_BRIEF, BriefChecks
 from chaos.simulation.agents.council_checks import CouncilChecks
 from chaos.simulation.agents.council_plan import OPTIONAL_ROLE, UNKNOWN_ROLE
 from chaos.simulation.agents.council_processes import CouncilHelperTerminal, MemberTerminal
@@ -58,7 +58,7 @@ class CouncilSimulation(AgentSimulation):
         usual = {"roles": ["lead"], "tide_ms": 0, "work_seconds": 90, "review_seconds": 60}  # if the plan was shrunk
         self._options: Mapping[str, Any] = next((step.with_ for step in plan.steps if step.do == "council"), usual)
         self._council_checks = CouncilChecks(self._world, self._options["tide_ms"], self._checks.broken)
-        self._brief_checks = BriefChecks(self._world, self._checks.broken)
+        self._brief_checks = [BriefChecks(self._world, each, self._checks.broken) for each in SOURCES_BY_BRIEF]
         self._state: tuple[ProjectRegions, SharedRegistry] | None = None
         """The project and the registry after the newest entry of the log."""
         self._is_releasing = False
@@ -153,12 +153,12 @@ class CouncilSimulation(AgentSimulation):
         world.troubled_until = max(world.troubled_until, world.now + step.seconds)
 
     async def _write_brief(self, step: Step) -> None:
-        board, text = self._person.board, "\n".join(step.with_["wishes"])
+        board, name, text = self._person.board, step.to or BRIEF, "\n".join(step.with_["wishes"])
         if step.do == "brief":
-            self._world.natures[BRIEF] = Nature(Trait.PLAIN)
-            self._world.natures[VERIFICATION] = Nature(Trait.PLAIN, faulty_proposals=step.with_["skips"])
-        write = board.add_brief if step.do == "brief" else board.revise_brief
-        await self._person.step(write, BRIEF, "Wishes", text, auto_accept=step.with_["auto_accept"])
+            self._world.natures[name] = Nature(Trait.PLAIN)
+            self._world.natures[f"verify-{name}"] = Nature(Trait.PLAIN, faulty_proposals=step.with_["skips"])
+        write = partial(board.add_brief, source=SOURCES_BY_BRIEF[name]) if step.do == "brief" else board.revise_brief
+        await self._person.step(write, name, "Wishes", text, auto_accept=step.with_["auto_accept"])
 
     def _kill_helpers(self, step: Step) -> None:
         """Kill each helper within its next few calls."""
@@ -223,7 +223,8 @@ class CouncilSimulation(AgentSimulation):
             usage_before = self._record_board(project.regions, machine.registry)
             self._council_checks.on_entry(before, records, project.regions)
             is_by_person = any(each.idem_key.startswith(PERSON_KEYS) for each in records)
-            self._brief_checks.on_entry(before, is_by_person=is_by_person)
+            for checks in self._brief_checks:
+                checks.on_entry(before, is_by_person=is_by_person)
             self._check_entry(before, usage_before, records)
 
     def _look(self) -> None:
@@ -254,12 +255,13 @@ class CouncilSimulation(AgentSimulation):
     async def _finish_the_tasks(self) -> None:
         await super()._finish_the_tasks()
         self._council_checks.at_the_end()
-        self._brief_checks.at_the_end()
+        for checks in self._brief_checks:
+            checks.at_the_end()
 
     async def _help(self, name: str) -> None:
         """Start a member for the optional role, drop a task whose role is mistyped, or help as in any other run."""
         task = self._world.board.tasks[name]
-        if self._brief_checks.is_asking(name):
+        if any(checks.is_asking(name) for checks in self._brief_checks):
             await self._person.step(self._person.board.drop, name, "it is good enough")
         elif not self._guarantees.lacks_a_worker(task):
             await self._person.help(name)
@@ -280,5 +282,5 @@ class CouncilSimulation(AgentSimulation):
 
     def result(self, violation: Violation | None, took: float) -> Result:
         result = super().result(violation, took)
-        told = Counter(result.told) + self._council_checks.counts + self._brief_checks.counts
+        told = sum((each.counts for each in self._brief_checks), Counter(result.told) + self._council_checks.counts)
         return msgspec.structs.replace(result, told=dict(sorted(told.items())))

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
+from typing import Any
+
 from cluster.agents.policy.plans.model import PlanError
 from cluster.agents.policy.plans.sync import PlanSyncDecision, SyncChangeKind
 from cluster.agents.policy.refusals import is_refused_by_old_statechart
-from swoosh.client import Accepted, Board, Refused, Unknown
+from swoosh.client import Accepted, Board, Outcome, Refused, Unknown
 from swoosh.outcome import Code
 
 _BASIC_TASK_FIELDS = ("id", "title", "text", "after")
@@ -51,3 +54,9 @@ def _raise_on_unsupported_plan_items(sync: PlanSyncDecision) -> None:
             raise PlanError(
                 item.file, item.line, f"{cause} {_STATECHART_4_DEPENDENCIES_MAX}; run `swoosh upgrade activate`"
             )
+
+
+async def add_to_brief_with_fallback(board: Board, brief: str | None, tasks: Sequence[Mapping[str, Any]]) -> Outcome:
+    """Add the ``tasks`` of a brief. Statecharts before version 10 get them without its id."""
+    outcome = await board.add_to_brief(brief, tasks)
+    return await board.add(tasks) if is_refused_by_old_statechart(outcome) else outcome

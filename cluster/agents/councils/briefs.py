@@ -3,23 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any
+from itertools import count, takewhile
 
-from msgspec.structs import replace
-
+from cluster.agents.compatibility.plans import add_to_brief_with_fallback
 from cluster.agents.councils.policy.briefs import choose_unused_brief_id
-from cluster.agents.plans.applying import apply_sync_steps
 from cluster.agents.plans.brief import describe_other_checkboxes, list_task_checkboxes
 from cluster.agents.plans.markdown import MarkdownDocument
 from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.goals import NewGoal
 from cluster.agents.policy.plans.model import Plan
 from cluster.agents.policy.plans.sync import decide_add_only_sync
-from cluster.agents.policy.plans.sync_steps import PlanSyncStep
-from cluster.agents.policy.refusals import is_refused_by_old_statechart
+from cluster.agents.policy.plans.sync_steps import PlanSyncStep, TaskInputs, build_sync_steps
+from cluster.agents.policy.refusals import explain_unaccepted_step, is_refused_by_old_statechart
+from cluster.agents.policy.tasks.source_issue import derive_issue_brief_id, is_named_after_issue
 from cluster.agents.policy.text import format_as_quotation
+from swoosh import limits
 from swoosh.client import Accepted, Board, Refused, Unknown
-from swoosh.state import BoardTask
+from swoosh.state import BoardTask, ProposedTask
 from swoosh.task_ids import qualify_task_id_by_project
 
 ProjectBriefAdder = Callable[[Board, str, Mapping[str, BoardTask]], Awaitable[Refused | Unknown | None]]
@@ -91,7 +91,8 @@ async def add_project_brief(board: Board, text: str, tasks: Mapping[str, BoardTa
     steps = build_checklist_steps(text, board.project, outside=True)
     if not steps or (NewGoal.from_text(text).id not in tasks and steps[0].tasks[0]["id"] not in tasks):
         return None
-    return await add_listed_tasks(board, text, tasks, outside=True)
+    name = NewGoal.from_text(text).id
+    return await add_listed_tasks(board, text, tasks, outside=True, brief=name if name in tasks else None)
 
 
 async def add_new_brief(
@@ -104,46 +105,113 @@ async def add_new_brief(
         name, whole.title, whole.text, source=source, checklist=is_checklist, outside=outside
     )
     if is_checklist and (isinstance(outcome, Accepted) or is_refused_by_old_statechart(outcome)):
-        return await add_listed_tasks(board, text, tasks, outside=outside)
+        return await add_listed_tasks(board, text, tasks, outside=outside, brief=name)
     if is_refused_by_old_statechart(outcome):
         outcome = await board.add([whole.to_task_inputs() | {"outside": outside}])
     return None if isinstance(outcome, Accepted) else outcome
 
 
-async def add_listed_tasks(
-    board: Board, text: str, tasks: Mapping[str, BoardTask], *, outside: bool
+async def add_issue_brief(
+    board: Board, text: str, tasks: Mapping[str, BoardTask], *, source: str, outside: bool
 ) -> Refused | Unknown | None:
-    """Add the items of a brief's checklist that the board's ``tasks`` lack. Return the step that has failed, if any."""
-    steps = build_checklist_steps(text, board.project, outside=outside)
-    missing = (PlanSyncStep(kind, [each for each in listed if each["id"] not in tasks]) for kind, listed in steps)
-    return await apply_sync_steps(board, (step for step in missing if step.tasks))
+    """Add the brief in the issue at ``source`` to a board that serves its whole repository. Return what has failed.
+
+    Its id depends only on the issue and on ``tasks``, so of two callers that have seen the same board, one is refused.
+    An outsider's checklist becomes a plan that waits for its acceptance.
+
+    Raises:
+        ValueError: the text cannot be a brief, or the cluster cannot take it. The message is for the issue's author.
+    """
+    name = _choose_issue_brief_id(source, tasks)
+    items, whole = _list_checklist_items(text, f"{board.project}/{name}"), NewGoal.from_text(text)
+    if outside and len(items) > limits.PROPOSED_TASKS_MAX:
+        raise ValueError(
+            f"the checklist has {len(items):,} open items, and one that waits for acceptance may have "
+            f"{limits.PROPOSED_TASKS_MAX}; split it into several issues"
+        )
+    proposal = [{key: each[key] for key in ProposedTask.__struct_fields__ if key in each} for each in items if outside]
+    is_checklist = bool(items) and not outside
+    outcome = await board.add_brief(
+        name, whole.title, whole.text, source=source, checklist=is_checklist, proposal=proposal, outside=outside
+    )
+    if isinstance(outcome, Accepted):
+        return await complete_checklist(board, name, (await board.read()).tasks)
+    return _raise_if_statechart_too_old(outcome)
+
+
+def _choose_issue_brief_id(source: str, tasks: Mapping[str, BoardTask]) -> str:
+    number = source.rpartition("/")[2]
+    earlier = list(takewhile(tasks.__contains__, (derive_issue_brief_id(number, each) for each in count(1))))
+    if earlier and tasks[earlier[-1]].removed:
+        raise ValueError(
+            "its brief has ended, and was removed after the retention period; for more work, open a new issue"
+        )
+    return derive_issue_brief_id(number, len(earlier) + 1)
+
+
+def _raise_if_statechart_too_old(failure: Refused | Unknown) -> Refused | Unknown:
+    if is_refused_by_old_statechart(failure):
+        raise ValueError(explain_unaccepted_step(failure))
+    return failure
+
+
+async def complete_checklist(board: Board, name: str, tasks: Mapping[str, BoardTask]) -> Refused | Unknown | None:
+    """Add the items of the brief ``name`` that ``tasks`` lack, if it is a checklist. Raise as ``add_issue_brief``."""
+    if not (goal := tasks[name]).is_checklist_brief:
+        return None
+    text = f"{goal.title}\n\n{goal.text}"
+    if not is_named_after_issue(name, goal):
+        return await add_listed_tasks(board, text, tasks, outside=goal.outside, brief=name)
+    for step in build_sync_steps(_list_checklist_items(text, f"{board.project}/{name}")):
+        missing = [each for each in step.tasks if each["id"] not in tasks]
+        if missing and not isinstance(outcome := await board.add_to_brief(name, missing), Accepted):
+            return _raise_if_statechart_too_old(outcome)
+    return None
+
+
+async def add_listed_tasks(
+    board: Board, text: str, tasks: Mapping[str, BoardTask], *, outside: bool, brief: str | None = None
+) -> Refused | Unknown | None:
+    """Add the items of a project's own ``brief`` that ``tasks`` lack. Return the step that has failed, if any."""
+    for step in build_checklist_steps(text, board.project, outside=outside):
+        missing = [each for each in step.tasks if each["id"] not in tasks]
+        if missing and not isinstance(outcome := await add_to_brief_with_fallback(board, brief, missing), Accepted):
+            return outcome
+    return None
 
 
 def build_checklist_steps(text: str, project: str, *, outside: bool) -> list[PlanSyncStep]:
-    """Build the steps that add the tasks of the brief ``text`` to the board of ``project``, if it lists any.
+    """Build the steps that add the tasks of the brief ``text`` to the board of its own ``project``, if it lists any.
 
-    The tasks quote the start of the brief, which is all that workers of earlier releases get. Their ids are qualified
-    by the project, because other briefs for the repository may use the same ones.
+    The tasks quote the start of the brief, which is all that workers of earlier releases get.
     """
-    if isinstance(work := parse_design_brief(text, "the brief"), NewGoal):
-        return []
     about = (
         "This is one item of the following brief. "
         f"Other tasks do the other items.\n{format_as_quotation(text, _QUOTED_BRIEF_CHARS_MAX)}"
     )
-    items = tuple(replace(item, text=f"{item.text}\n\n{about}".strip()) for item in work.items)
-    steps = decide_add_only_sync([replace(work, items=items)], {}).steps
-    if not steps:
+    items = _list_checklist_items(text, project)
+    return build_sync_steps([_append_paragraph(each, about) | {"outside": outside} for each in items])
+
+
+def _list_checklist_items(text: str, scope: str) -> list[TaskInputs]:
+    """List the tasks of the brief ``text``. Their ids are qualified by ``scope``, as other briefs may use them too."""
+    if isinstance(work := parse_design_brief(text, "the brief"), NewGoal):
+        return []
+    if not (steps := decide_add_only_sync([work], {}).steps):
         raise ValueError("every item of the brief's checklist is ticked")
-    return [
-        PlanSyncStep(kind, [_qualify_task_ids(task, project) | {"outside": outside} for task in tasks])
-        for kind, tasks in steps
-    ]
+    return [_adapt_checklist_item(task, scope) for step in steps for task in step.tasks]
 
 
-def _qualify_task_ids(task: Mapping[str, Any], project: str) -> dict[str, Any]:
-    """Qualify the id of a checklist's task and those of its dependencies by ``project``."""
-    adapted = {**task, "id": qualify_task_id_by_project(task["id"], project)}
+def _adapt_checklist_item(task: TaskInputs, scope: str) -> TaskInputs:
+    """Qualify the item's ids, and turn its acceptance command into text, since the signer may be an operator."""
+    adapted = {**task, "id": qualify_task_id_by_project(task["id"], scope)}
     if after := task.get("after"):
-        adapted["after"] = [qualify_task_id_by_project(each, project) for each in after]
+        adapted["after"] = [qualify_task_id_by_project(each, scope) for each in after]
+    if command := adapted.pop("acceptance", None):
+        note = f"The brief names this acceptance command, which SWOOSH does not run:\n{format_as_quotation(command)}"
+        return _append_paragraph(adapted, note)
     return adapted
+
+
+def _append_paragraph(task: TaskInputs, paragraph: str) -> TaskInputs:
+    return task | {"text": f"{task.get('text', '')}\n\n{paragraph}".strip()}

@@ -18,6 +18,7 @@ from typing import Any, Concatenate, ParamSpec
 
 from cluster.agents.adapters.structured import replace_with_new_file
 from cluster.agents.checks.output_location import describe_output_location
+from cluster.agents.compatibility.plans import add_to_brief_with_fallback
 from cluster.agents.evidence.examiner import FailureCausedByWork
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import (
@@ -43,6 +44,7 @@ from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.queue_status import format_task_check_history, get_running_check
 from cluster.agents.policy.submissions import findings
 from cluster.agents.policy.tasks.revert import describe_revert_status
+from cluster.agents.policy.tasks.task_brief import find_task_brief
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 from cluster.agents.runner import application_prompt, prompts
 from cluster.agents.runner.attempt import ClaimLost, StepNotAccepted, TaskAttempt
@@ -223,8 +225,13 @@ class McpTools:
     async def add_task(self, task: str, title: str, text: str = "", after: Sequence[str] = ()) -> str:
         """Put a task on the board for any agent. `task` is its new name, such as `fix-login`; `text` says all that one
         must know; `after` names tasks that must be merged first."""
-        board = (await self._session()).connection.board
-        _require_accepted(await board.add([{"id": task, "title": title, "text": text, "after": after}]))
+        session, new = await self._session(), [{"id": task, "title": title, "text": text, "after": after}]
+        board, seen = session.connection.board, await session.connection.read_board()
+        own = os.environ.get("SWOOSH_TASK_ID") or next(reversed(session.held), None)
+        if seen.council and own and own in seen.tasks:
+            _require_accepted(await add_to_brief_with_fallback(board, find_task_brief(own, seen.tasks), new))
+        else:
+            _require_accepted(await board.add(new))
         return f"{task} is on the board."
 
 

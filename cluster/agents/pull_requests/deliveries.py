@@ -34,7 +34,7 @@ from cluster.agents.policy.merging.problems import (
     build_submission_error_warning,
 )
 from cluster.agents.policy.merging.target import TargetBranchState
-from cluster.agents.policy.tasks.source_issue import find_brief_from_issue
+from cluster.agents.policy.tasks.task_brief import find_task_brief
 from cluster.agents.policy.tasks.unmerged_dependencies import get_pull_request_dependencies, list_unmerged_dependencies
 from cluster.agents.pull_requests.authors import close_pull_with_notice, is_unmerged_pull_from_stranger
 from cluster.agents.pull_requests.conflicts import PullConflictDetector
@@ -390,7 +390,7 @@ class PullRequestPublisher:
             else await self._writer.build_merge_with_receipt(landing, check, job.target, written.head)
         )
         tasks = job.snapshot.board.tasks
-        before, brief = {each.task: tasks[each.task] for each in dependencies}, find_brief_from_issue(tasks)
+        before, brief = {each.task: tasks[each.task] for each in dependencies}, find_task_brief(name, tasks)
         part = description.build_description_section(
             name, task, evidence, before, merge, tasks[brief] if brief else None
         )

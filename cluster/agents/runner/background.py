@@ -12,9 +12,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 
 from cluster.agents.policy.plans.goals import is_title_repeated_in_text
+from cluster.agents.policy.tasks.task_brief import find_implied_brief
 from cluster.agents.policy.text import format_as_quotation, format_name_list, to_one_line, to_short_line
 from swoosh import limits
-from swoosh.briefs import get_accepted_text, get_brief
+from swoosh.briefs import get_accepted_text
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, TaskRules, TaskState
 
@@ -65,14 +66,11 @@ def find_readable_goal(task: BoardTask, board: BoardSnapshot) -> BoardTask | Non
 
     They may read an outsider's brief, because a person has seen it with its plan, or because it lists their tasks.
     """
-    if task.part_of:
-        goal = board.tasks.get(task.part_of)
-        return goal if goal and not goal.removed and (goal.brief or not goal.outside) else None
-    file = task.origin.file if task.origin else None
-    for goal in (board.tasks[name] for name in reversed(board.in_state(TaskState.ACCEPTED) if board.council else ())):
-        if goal.is_checklist_brief and get_brief(goal).file == file and goal.outside == task.outside:
-            return goal
-    return None
+    name = task.part_of or (find_implied_brief(task, board.tasks) if board.council else None)
+    if not name or not (goal := board.tasks.get(name)) or goal.removed:
+        return None
+    is_seen = goal.brief and (goal.brief.is_checklist or goal.brief.accepted_revision)
+    return goal if not goal.outside or (is_seen and (task.outside or task.part_of)) else None
 
 
 def format_whole_goal(goal: BoardTask | None, introduction: str, *, has_files: bool = True) -> Iterator[str]:

@@ -9,6 +9,7 @@ from cluster.agents.councils.seats import LocalCouncilMember
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.attempts.supervision import list_unread_messages
 from cluster.agents.policy.plans import proposals
+from cluster.agents.policy.plans.brief_plans import is_work_of_other_issue
 from cluster.agents.policy.plans.new_projects import ECOSYSTEMS_BY_NAME
 from cluster.agents.policy.text import to_one_line, to_short_line
 from cluster.agents.runner import background, brief_prompts, prompts, role_prompt
@@ -112,14 +113,20 @@ def _format_label_instructions(label_sets: Sequence[Sequence[str]]) -> str:
 
 def _format_project_context(name: str, board: BoardSnapshot, shell: ShellAccess) -> Iterator[str]:
     """Yield paragraphs about the tasks on the board, and about the check. Leave out titles that strangers wrote."""
-    unfinished = [other for other in board.unfinished if other != name][:LISTED_TASKS_MAX]
+    foreign = [
+        each for each in board.unfinished if is_work_of_other_issue(board.tasks[each], board.tasks[name], board.tasks)
+    ]
+    unfinished = [other for other in board.unfinished if other != name and other not in foreign][:LISTED_TASKS_MAX]
     finished = [other for other, task in board.tasks.items() if task.is_finished and not task.removed][
         -LISTED_TASKS_MAX:
     ]
     if lines := [_format_task_line(other, board.tasks[other], name) for other in (*unfinished, *finished)]:
-        more = len(board.tasks) - 1 - len(lines)
+        more = len(board.tasks) - 1 - len(lines) - len(foreign)
         yield "The board has these tasks. Do not plan their work again, and do not use their ids:"
         yield "\n".join([*lines, *[f"- and {more:,} more"] * bool(more)])
+    if foreign:
+        yield "These tasks are for other issues, and may never be done. Neither count on them nor wait for them:"
+        yield "\n".join(_format_task_line(other, board.tasks[other], name) for other in foreign[:LISTED_TASKS_MAX])
     if board.rules.check:
         yield f"The work of each task must pass this check before it is merged: `{board.rules.check}`"
     else:

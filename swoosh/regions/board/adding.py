@@ -16,7 +16,7 @@ from typing import Annotated, Any, Protocol, TypeVar
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict, replace
 
-from swoosh import limits
+from swoosh import briefs, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import signed_by_operator
 from swoosh.inputs import Inputs, Text, Word, check_distinct
@@ -114,11 +114,14 @@ class NewTaskInput(Inputs, frozen=True):
 
 
 @inputs
-class TasksWithCommands(Inputs, frozen=True):
+class TasksWithBrief(Inputs, frozen=True):
     """Lists the tasks to add to the board. They may depend on each other."""
 
     tasks: Annotated[tuple[NewTaskInput, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
     """The new tasks, with distinct ids. They are numbered in this order."""
+    brief: str | UnsetType = UNSET
+    """The id of the council's brief that the tasks are part of: a key of ``Tasks.Entries``, or empty for none. If an
+    agent leaves it out, it is the brief of the tasks that this agent has claimed."""
 
     def __post_init__(self) -> None:
         check_distinct("tasks", tuple(task.id for task in self.tasks))
@@ -246,8 +249,18 @@ def acceptance_from_operator(c: Context[HasTasks[_HasAcceptance]]) -> Verdict:
     return passed("an operator names the acceptance commands")
 
 
+class _HasAutoAccept(HasDependencies, Protocol):
+    """Stands for any version of a new task that may be a goal."""
+
+    @property
+    def outside(self) -> bool: ...
+
+    @property
+    def auto_accept(self) -> bool: ...
+
+
 @guard
-def outside_plans_reviewed(c: Context[TasksWithCommands]) -> Verdict:
+def outside_plans_reviewed(c: Context[HasTasks[_HasAutoAccept]]) -> Verdict:
     """Reads the inputs; refuses an outsider's goal whose plan would need no approval."""
     for task in c.inputs.tasks:
         if task.outside and task.auto_accept:
@@ -255,15 +268,49 @@ def outside_plans_reviewed(c: Context[TasksWithCommands]) -> Verdict:
     return passed("no outsider's plan is accepted unseen")
 
 
+@guard
+def named_brief_exists(c: Context[TasksWithBrief]) -> Verdict:
+    """Reads the board; refuses tasks for a brief that it does not have."""
+    if (name := c.inputs.brief) and not ((goal := c.regions.tasks.entries.get(name)) and goal.brief):
+        return refused(f"there is no brief {name[:80]} on the board; leave out brief")
+    return passed(f"they are part of {name}" if name else "no brief is named")
+
+
 @effect
-def add_tasks_v3(c: Context[TasksWithCommands]) -> Mapping[str, Any]:
-    """Put the tasks on the board. If an agent adds them, count them and record that agent in each."""
-    board = c.regions.tasks
-    new = [(sent.id, _build_board_task(sent, c.now_ms)) for sent in c.inputs.tasks]
+def add_tasks_v4(c: Context[TasksWithBrief]) -> Mapping[str, Any]:
+    """Put the tasks on the board, and record their brief. If an agent adds them, count them and record that agent in
+    each. The verification of a planned brief waits for them too."""
+    board, brief = c.regions.tasks, _choose_brief(c)
+    new = [(sent.id, replace(_build_board_task(sent, c.now_ms), part_of=brief or UNSET)) for sent in c.inputs.tasks]
     if is_signed_by_agent(c):
         new = [(name, replace(task, added_by=c.principal)) for name, task in new]
         board = replace(board, follow_ups=(board.follow_ups or 0) + len(new))
-    return {"tasks": append_tasks(board, new, c.now_ms)}
+    board = append_tasks(board, new, c.now_ms)
+    return {"tasks": _extend_accepted_plan(board, brief, [name for name, _ in new]) if brief else board}
+
+
+def _choose_brief(c: Context[TasksWithBrief]) -> str | None:
+    if c.inputs.brief is not UNSET or not (c.regions.council.board and is_signed_by_agent(c)):
+        return c.inputs.brief or None
+    board = c.regions.tasks
+    claimed = (
+        name for name, task in board.iter_unfinished_tasks() if (task.state, task.owner) == ("CLAIMED", c.principal)
+    )
+    found = list(dict.fromkeys(briefs.find_recorded_brief(name, board.entries) for name in claimed))
+    return found[0] if len(found) == 1 else None
+
+
+def _extend_accepted_plan(board: Tasks, name: str, new: Sequence[str]) -> Tasks:
+    """Count the tasks ``new`` among those of the brief ``name``, if that has an accepted plan and has not ended."""
+    goal = board.entries[name]
+    brief = briefs.get_brief(goal)
+    if not brief.accepted_revision or briefs.has_brief_ended(goal, board.entries):
+        return board
+    changed = [(name, replace(goal, goal=replace(goal.goal or Goal(), added=(*briefs.list_added_tasks(goal), *new))))]
+    if (verifier := brief.verification_task) and (task := board.entries[verifier]).state == "OPEN":
+        awaited = (each for each in new if not dependencies.is_or_depends_on_task(board.entries, each, verifier))
+        changed.append((verifier, replace(task, after=(*task.after, *awaited)[: limits.DEPENDENCIES_MAX])))
+    return replace_tasks(board, changed)
 
 
 def _build_board_task(sent: NewTaskInput, now_ms: int) -> BoardTask:

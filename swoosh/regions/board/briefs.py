@@ -60,7 +60,7 @@ class BriefText(Inputs, frozen=True):
 
 
 @inputs
-class NewBrief(BriefText, frozen=True):
+class NewBriefWithPlan(BriefText, frozen=True):
     """Gives a council a new design brief."""
 
     file: Path | None = None
@@ -70,10 +70,18 @@ class NewBrief(BriefText, frozen=True):
     planned nor verified."""
     source: OptionalText = ""
     """The address of the issue from which you read the brief. Empty means none."""
+    proposal: goals.TaskDrafts = ()
+    """The tasks that the brief lists, if a person must accept them first. They become its first plan. Leave it out with
+    ``checklist`` or ``auto_accept``."""
+
+    def __post_init__(self) -> None:
+        BriefText.__post_init__(self)
+        if self.proposal and (self.checklist or self.auto_accept):
+            raise ValueError("proposal: leave out checklist and auto_accept, since a person accepts these tasks")
 
 
 @guard
-def brief_fits(c: Context[NewBrief]) -> Verdict:
+def brief_fits(c: Context[HasTask]) -> Verdict:
     """Reads the council and the board; refuses without a council, if the id is taken, or if the board is full."""
     if not c.regions.council.board:
         return refused("no council works on this board; add the text as a goal, with TASKS_ADDED")
@@ -82,13 +90,24 @@ def brief_fits(c: Context[NewBrief]) -> Verdict:
     return refused(*problems) if problems else passed(f"the brief {c.inputs.task} is new")
 
 
+@guard
+def listed_tasks_fit(c: Context[NewBriefWithPlan]) -> Verdict:
+    """Reads the board; refuses a brief that proposes tasks which cannot be added."""
+    return goals.check_plan_can_be_added(c, c.inputs.proposal)
+
+
 @effect
-def add_brief(c: Context[NewBrief]) -> Mapping[str, Any]:
-    """Put the brief on the board as a goal. That of a checklist is finished at once, since it needs no plan."""
+def add_brief_v2(c: Context[NewBriefWithPlan]) -> Mapping[str, Any]:
+    """Put the brief on the board as a goal. That of a checklist is finished at once, since it needs no plan. A brief
+    that proposes its own tasks waits for their acceptance."""
     sent = c.inputs
     goal = Goal(sent.auto_accept, brief=Brief(sent.file, sent.checklist))
     state = "ACCEPTED" if sent.checklist else "OPEN"
     task = BoardTask(sent.title, text=sent.text, source=sent.source, outside=sent.outside, state=state, goal=goal)
+    if sent.proposal:
+        goal = replace(goal, proposal=goals.convert_to_proposed_tasks(sent.proposal))
+        reasons = brief_plans.list_reasons_to_ask(task, ProposedCriteria(0, ()), ())
+        task = replace(task, state="DONE", evidence="plan:0", holds=(PLAN_HOLD_REASON, *reasons), goal=goal)
     return {"tasks": adding.append_tasks(c.regions.tasks, [(sent.task, task)], c.now_ms)}
 
 

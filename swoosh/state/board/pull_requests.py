@@ -30,6 +30,22 @@ class Delivery(StateValue, frozen=True):
     statechart 6."""
 
 
+class RepositoryIdentity(StateValue, frozen=True):
+    """Identifies a project's repository at its forge."""
+
+    id: str
+    """The forge's id for the repository, which stays when that is renamed or transferred."""
+    address: str
+    """The address of the repository's web page, as it was last seen."""
+    former: tuple[str, ...] = ()
+    """Its earlier addresses, oldest first."""
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """Return every address that the repository is known to have had, oldest first."""
+        return (*self.former, self.address)
+
+
 class PullState(StrEnum):
     """Says whether a pull request is open, merged or closed."""
 

@@ -14,7 +14,7 @@ from swoosh.state.base import StateRegion, StateValue
 from swoosh.state.board.agents import AgentPause, AgentPool
 from swoosh.state.board.merge_queue import MergeQueue
 from swoosh.state.board.messages import AnsweredQuestion
-from swoosh.state.board.pull_requests import Delivery
+from swoosh.state.board.pull_requests import Delivery, RepositoryIdentity
 from swoosh.state.board.task import BoardTask
 from swoosh.state.board.usage import Budget, ProjectUsage
 
@@ -56,6 +56,8 @@ class TaskRules(StateValue, frozen=True):
     """The latest 16 answers that apply to every task. TASK_ANSWERED with ``for_all`` also adds one."""
     delivery: Delivery | msgspec.UnsetType = msgspec.UNSET
     """Present if a forge merges the tasks instead of a merger, from TASK_DELIVERY_SET."""
+    repository: RepositoryIdentity | msgspec.UnsetType = msgspec.UNSET
+    """The project's repository at its forge, from REPOSITORY_IDENTIFIED. Since statechart 10."""
 
     @property
     def check_hash(self) -> str:

@@ -152,7 +152,7 @@ class BoardTask(StateValue, frozen=True):
     origin: PlanOrigin | msgspec.UnsetType = msgspec.UNSET
     """The plan file that the task comes from."""
     part_of: str | msgspec.UnsetType = msgspec.UNSET
-    """The id of the goal whose plan has added the task."""
+    """The id of the goal whose plan has added the task, or of the brief whose item or follow-up it is."""
     added_by: str | msgspec.UnsetType = msgspec.UNSET
     """The principal of the agent that has added the task with TASKS_ADDED. Missing if no agent did."""
     goal: Goal | msgspec.UnsetType = msgspec.UNSET

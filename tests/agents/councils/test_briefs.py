@@ -1,6 +1,5 @@
 """A brief from a request or a file becomes a goal or tasks, and an edit of the file a revision."""
 
-import json
 from pathlib import Path
 
 import pytest
@@ -17,40 +16,12 @@ from cluster.agents.runner import prompts
 from cluster.cli.up import up
 from cluster.runtime.clock import SystemClock
 from cluster.worker.planning import plan_project_brief
-from swoosh.client import Accepted, Board
-from tests.helpers.board_council import commit_of, story_with
+from tests.helpers.board_council import commit_of
 from tests.helpers.gits import Repository
 from tests.helpers.secrets import pem
+from tests.helpers.story_board import Killed, StoryBoard
 
 PROSE = "# Export\n\nWrite XML.\n\n## Acceptance criteria\n\n- [ ] No new dependencies\n"
-
-
-class Killed(Exception):
-    pass
-
-
-class StoryBoard(Board):
-    """A board whose steps go straight to the state machine. Its process is killed after ``steps_left`` of them."""
-
-    def __init__(self, project="atlas"):
-        self.story, self.project, self.steps_left = story_with(), project, 1_000
-
-    @property
-    def tasks(self):
-        return self.story.board.tasks
-
-    async def read(self):
-        return self.story.board
-
-    async def excerpt(self, *_):
-        return self.story.snapshot
-
-    async def _propose_step(self, transition, idem_key, **inputs):
-        if not self.steps_left:
-            raise Killed
-        self.steps_left -= 1
-        self.story.does("op", transition, **json.loads(json.dumps(inputs)))
-        return Accepted(self.project, transition, index=0, hlc="", state_pre_hash="", state_post_hash="", decision="")
 
 
 async def added_by(brief, project="ada.atlas-1"):

@@ -1,11 +1,13 @@
-"""Decides which brief a file belongs to, and which edits of a brief are a revision."""
+"""Decides which brief a file belongs to, which tasks are its work, and which edits of a brief are a revision."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from graphlib import TopologicalSorter
 
 from cluster.agents.policy.plans.goals import NewGoal
+from cluster.agents.policy.tasks.task_brief import is_brief_implied
 from swoosh.briefs import get_newest_text
 from swoosh.state import BoardTask
 
@@ -16,6 +18,14 @@ def find_brief_from_file(file: str, tasks: Mapping[str, BoardTask]) -> str | Non
     """Return the id of the newest brief that was read from ``file``."""
     names = (name for name, task in tasks.items() if task.brief and task.brief.file == file)
     return max(names, key=lambda name: tasks[name].number, default=None)
+
+
+def list_brief_work(name: str, tasks: Mapping[str, BoardTask]) -> list[str]:
+    """List the brief ``name``, its tasks, its verification and agents' follow-ups, each after its dependencies."""
+    goal = tasks[name]
+    own = (each for each, task in tasks.items() if name in (each, task.part_of) or is_brief_implied(task, name, goal))
+    graph = {each: tasks[each].after for each in sorted(own, key=lambda each: tasks[each].number)}
+    return [each for each in TopologicalSorter(graph).static_order() if each in graph]
 
 
 def choose_unused_brief_id(goal: NewGoal, tasks: Mapping[str, BoardTask]) -> str:

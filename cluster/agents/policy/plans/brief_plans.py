@@ -67,7 +67,7 @@ def parse_brief_plan_file(
         raise proposals.InvalidAgentFile(to_short_line(str(error), 400)) from None
     items = [{name: value for name, value in each.items() if name != "criteria"} for each in plan.tasks]
     tasks, faults = (
-        proposals.parse_proposed_tasks(items, board, label_sets, project, plan.ecosystem) if items else ((), [])
+        proposals.parse_proposed_tasks(items, board, label_sets, project, plan.ecosystem, goal) if items else ((), [])
     )
     brief, written = briefs.get_brief(goal), [each.to_criterion() for each in plan.criteria]
     known = (*brief.criteria, *(brief.verification.missed if brief.verification else ()))
@@ -80,12 +80,28 @@ def parse_brief_plan_file(
     unknown |= set(plan.remove_criteria) - {each.id for each in known}
     faults += [f"there is no criterion {to_short_line(name, 80)}; correct its id" for name in sorted(unknown)]
     faults += [*find_errors_in_criteria(goal, criteria), *briefs.find_drop_errors(goal, plan.drop, board.tasks)]
+    faults += _find_waits_for_other_issues(tasks, goal, board.tasks)
     more_values = len(plan.drop) + sum(5 + len(each.tasks) for each in criteria)
     faults = faults or list(proposals.find_size_errors(tasks, more_values, len(msgspec.json.encode(criteria))))
     if faults:
         raise proposals.InvalidAgentFile(*faults)
     parsed = ParsedBriefPlan(tasks, criteria, plan.drop)
     return parsed._replace(holds=tuple(_list_holds_for_withdrawn_work(parsed, goal, board.tasks)))
+
+
+def is_work_of_other_issue(task: BoardTask, goal: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:
+    """Return whether ``task`` is unfinished work of another issue than the brief ``goal``, which cannot count on it."""
+    origin = tasks.get(task.part_of, task) if task.part_of else task
+    return bool(goal.brief) and not task.is_finished and bool(origin.source) and origin.number != goal.number
+
+
+def _find_waits_for_other_issues(
+    plan: Sequence[ProposedTask], goal: BoardTask, tasks: Mapping[str, BoardTask]
+) -> Iterator[str]:
+    for task in plan:
+        for name in task.after:
+            if name in tasks and is_work_of_other_issue(tasks[name], goal, tasks):
+                yield f"task {task.id} waits for {name} of another issue, which may never be done; plan without it"
 
 
 def find_errors_in_criteria(goal: BoardTask, criteria: Sequence[Criterion]) -> Iterator[str]:

@@ -102,8 +102,12 @@ def parse_proposed_tasks(
     label_sets: Sequence[Collection[str]],
     project: str,
     ecosystem: object,
+    goal: BoardTask | None = None,
 ) -> ParsedProposal:
-    """Convert and validate the JSON ``items`` of a plan's list of tasks, with the ``ecosystem`` that it may name."""
+    """Convert and validate the JSON ``items`` of a plan's list of tasks, with the ``ecosystem`` that it may name.
+
+    If the ``goal`` comes from an issue, other plans may wait beside its own. So its tasks get ids that no other has.
+    """
     written, misshapen = [], []
     for number, item in enumerate(items, 1):
         try:
@@ -120,7 +124,9 @@ def parse_proposed_tasks(
     except ValueError as error:
         return ParsedProposal((), [str(error)])
     if board.council and board.council.may_share_repository:
-        tasks = tuple(_qualify_task_ids(each, board, project) for each in tasks)
+        tasks = _qualify_task_ids(tasks, board, project)
+    elif goal and goal.source:
+        tasks = _qualify_task_ids(tasks, board, f"{project}/{goal.number}")
     own_faults = (
         fault for each in written for fault in _find_errors_under_agent_rules(each, label_sets, board.council)
     )
@@ -160,10 +166,16 @@ def _correct_role_spelling(task: _AgentTaskJson, council: BoardCouncil | None) -
     return replace(task, role=matches[0]) if len(matches) == 1 else task
 
 
-def _qualify_task_ids(task: ProposedTask, board: BoardSnapshot, project: str) -> ProposedTask:
-    """Qualify the task's id by ``project``, and also the ids of those dependencies that are not on the board."""
-    after = (each if each in board.tasks else qualify_task_id_by_project(each, project) for each in task.after)
-    return replace(task, id=qualify_task_id_by_project(task.id, project), after=tuple(dict.fromkeys(after)))
+def _qualify_task_ids(tasks: Sequence[ProposedTask], board: BoardSnapshot, scope: str) -> tuple[ProposedTask, ...]:
+    """Qualify the ids of a plan's tasks and dependencies by ``scope``, except those that name a task on the board."""
+    own = {task.id for task in tasks}
+
+    def qualify(name: str) -> str:
+        return name if name in board.tasks and name not in own else qualify_task_id_by_project(name, scope)
+
+    return tuple(
+        replace(each, id=qualify(each.id), after=tuple(dict.fromkeys(map(qualify, each.after)))) for each in tasks
+    )
 
 
 def _convert_to_proposed_task(task: _AgentTaskJson) -> ProposedTask:

@@ -37,6 +37,7 @@ from cluster.agents.policy.scheduling.upcoming import UpcomingTask, find_upcomin
 from cluster.agents.policy.submissions.unpushed import is_push_due
 from swoosh import budgets
 from swoosh.board_council import BoardCouncil
+from swoosh.briefs import find_recorded_brief
 from swoosh.client.task_index import TaskGroup, get_task_index, sort_by_start_order
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.limits import DEPENDENCIES_MAX
@@ -217,9 +218,12 @@ def list_claimable_tasks(board: BoardSnapshot, workers: PresentWorkerPools | Non
         conflicted = [name for name in waiting if _is_waiting_after_outcome(tasks[name], AttemptOutcome.CONFLICT)]
         return conflicted + _exclude_tasks(awake, set(conflicted))
     untried = [name for name in ready if name not in asleep or not _has_given_up_since_last_merge(tasks[name], now)]
-    if untried or any(_iter_next_merge_candidates(board, now)):
+    if untried:
         return sorted(untried, key=lambda name: _get_unblock_merge_count(tasks[name]))
-    return ready  # nothing can help them any more: from now on, giving up is a failed attempt
+    # Nothing can help these any more: from now on, giving up is a failed attempt.
+    briefs = {name: find_recorded_brief(name, tasks) for name in ready}
+    helped = {each for each in set(briefs.values()) if any(_iter_next_merge_candidates(board, now, each))}
+    return [name for name in ready if briefs[name] not in helped]
 
 
 def _exclude_tasks(names: list[str], left_out: set[str]) -> list[str]:
@@ -361,7 +365,8 @@ def can_other_tasks_unblock_task(board: BoardSnapshot, name: str, began_at: int)
     merged. ``began_at`` is that number at the start of the attempt.
     """
     now = count_finished_tasks(board)
-    return now != began_at or any(other != name for other in _iter_next_merge_candidates(board, now))
+    candidates = _iter_next_merge_candidates(board, now, find_recorded_brief(name, board.tasks))
+    return now != began_at or any(other != name for other in candidates)
 
 
 def select_new_dependencies(board: BoardSnapshot, name: str, needs: Sequence[str]) -> tuple[str, ...]:
@@ -386,9 +391,10 @@ def compute_backoff_merge_count(task: BoardTask) -> int:
     return 1 << len(list(in_a_row))
 
 
-def _iter_next_merge_candidates(board: BoardSnapshot, now: int) -> Iterator[str]:
-    """Yield the tasks that may be merged next."""
-    return (name for name in chain(board.active, board.ready) if _can_be_merged_next(board.tasks[name], board, now))
+def _iter_next_merge_candidates(board: BoardSnapshot, now: int, brief: str | None) -> Iterator[str]:
+    """Yield the tasks that may be merged next, among those of ``brief``, or else among those without a brief."""
+    possible = (name for name in chain(board.active, board.ready) if _can_be_merged_next(board.tasks[name], board, now))
+    return (name for name in possible if find_recorded_brief(name, board.tasks) == brief)
 
 
 def _can_be_merged_next(task: BoardTask, board: BoardSnapshot, now: int) -> bool:

@@ -109,12 +109,26 @@ class ProposedBriefPlan(msgspec.Struct, frozen=True):
 
 
 def list_brief_statuses(board: BoardSnapshot) -> tuple[BriefStatus, ...]:
-    """Describe the newest planned brief of a council, and the earlier ones that have not ended."""
+    """Describe a council's planned briefs that have not ended, newest first.
+
+    Include the newest even if it has ended, and also the one that has ended last if that was after the newest began.
+    """
     names = board.in_state(*(each for each in TaskState if each != TaskState.MERGED)) if board.council else []
     goals = {name: task for name in names if (task := board.tasks[name]).brief and not task.is_checklist_brief}
     newest_first = sorted(goals, key=lambda name: -goals[name].number)
-    earlier = (name for name in newest_first[1:] if not briefs.has_brief_ended(goals[name], board.tasks))
-    return tuple(derive_brief_status(name, board) for name in (*newest_first[:1], *earlier))
+    ended = {
+        name: _find_end_ms(goal, board) for name, goal in goals.items() if briefs.has_brief_ended(goal, board.tasks)
+    }
+    shown = newest_first[:1]
+    if last := max(ended, key=ended.__getitem__, default=None):
+        newest = goals[shown[0]]
+        shown += [last] * (ended[last] > (newest.attempts[0].started_ms if newest.attempts else newest.since_ms))
+    return tuple(derive_brief_status(name, board) for name in newest_first if name in shown or name not in ended)
+
+
+def _find_end_ms(goal: BoardTask, board: BoardSnapshot) -> int:
+    names = filter(None, (*briefs.list_added_tasks(goal), briefs.get_brief(goal).verification_task))
+    return max(each.since_ms for each in (goal, *(board.tasks[name] for name in names)))
 
 
 def derive_brief_status(name: str, board: BoardSnapshot) -> BriefStatus:

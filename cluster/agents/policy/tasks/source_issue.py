@@ -26,3 +26,20 @@ def find_brief_from_issue(tasks: Mapping[str, BoardTask]) -> str | None:
     """Return the id of the newest brief that came from an issue. Its project was made for that one issue."""
     names = (name for name, task in tasks.items() if task.source and task.brief and not task.removed)
     return max(names, key=lambda name: tasks[name].number, default=None)
+
+
+def map_issues_to_briefs(tasks: Mapping[str, BoardTask]) -> dict[int, str]:
+    """Map the number of each issue that a brief came from to the id of its newest brief."""
+    goals = sorted((task.number, name) for name, task in tasks.items() if task.source and task.brief)
+    return {int(url["number"]): name for _, name in goals if (url := parse_source_issue_url(tasks[name]))}
+
+
+def derive_issue_brief_id(number: int | str, ordinal: int = 1) -> str:
+    """Return the id for a brief of the issue ``number``, on a board that serves a whole repository."""
+    return f"brief-{number}" + (f"-{ordinal}" if ordinal > 1 else "")
+
+
+def is_named_after_issue(name: str, goal: BoardTask) -> bool:
+    """Return whether the brief has an id from ``derive_issue_brief_id``, unlike one that has a project of its own."""
+    url = parse_source_issue_url(goal)
+    return url is not None and f"{name}-".startswith(f"{derive_issue_brief_id(url['number'])}-")

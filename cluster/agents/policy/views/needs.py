@@ -217,7 +217,7 @@ def build_all_done_notice(source: BoardViewInputs) -> NeedForPerson | None:
     numbers = (*counts.items(), ("removed after the retention period", board.totals.removed))
     summary = ", ".join(f"{count:,} {state.lower()}" for state, count in numbers if count)
     kind = NeedKind("all_done", "All done", "check-circle", ColourTone.SUCCESS)
-    for brief in list_brief_statuses(board):
+    for brief in sorted(list_brief_statuses(board), key=lambda each: not each.is_unmet):
         if brief.is_unmet:
             kind = NeedKind("all_done", "Not met", "alert", ColourTone.WARNING)
         sentence = " ".join((*brief.notes, f"All tasks are finished: {summary or 'none was needed'}."))

@@ -97,7 +97,7 @@ def build_description_section(
     """Build SWOOSH's section of a pull request's description.
 
     The section describes the task's accepted submission, and lists its unmerged ``dependencies``. It names the issue of
-    the project's ``brief``, which its merge must not close.
+    the task's ``brief``, which its merge must not close.
     """
     start = [
         _SECTION_BEGIN_MARKER.format(name=name),
