@@ -72,6 +72,8 @@ class ProjectIndexEntry(NamedTuple):
     repository: str = ""
     members: tuple[IndexedMember, ...] = ()
     is_closed: bool = False
+    is_made_for_brief: bool = False
+    """Its council works on the board, for the one brief with which a webhook or a request has created it."""
 
 
 class ProjectIndex(LazyProjectIndex):
@@ -104,7 +106,8 @@ class ProjectIndex(LazyProjectIndex):
         assert outline is not None, "no project is ever deleted"
         regions = as_project(outline.regions)
         members = tuple(IndexedMember(intern(each.principal), intern(each.role)) for each in regions.council.members)
-        new = ProjectIndexEntry(regions.meta.repository, members, regions.lifecycle.phase == "TERMINATED")
+        for_brief = bool(regions.meta.formation and regions.council.board)
+        new = ProjectIndexEntry(regions.meta.repository, members, regions.lifecycle.phase == "TERMINATED", for_brief)
         old, self._entries[project_id] = self._entries.get(project_id, ProjectIndexEntry()), new
         insert_or_remove_key(self.ids, project_id, True)
         if old == new:

@@ -21,7 +21,7 @@ from pathlib import Path
 
 from cluster.agents.councils.driver import CouncilDriver
 from cluster.agents.councils.interfaces import CouncilRepository
-from cluster.agents.issues.brief_driver import BriefIssueSync
+from cluster.agents.issues.driver import IssueSync
 from cluster.config import select_environment_variables
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.runtime.together import run_until_first_ends
@@ -99,7 +99,7 @@ class CouncilService:
         clock: Clock,
         say: Callable[[str], None],
         open_content: Callable[[], Awaitable[CouncilRepository]],
-        open_issue: Callable[[], Awaitable[BriefIssueSync | None]] | None = None,
+        open_issue: Callable[[], Awaitable[IssueSync | None]] | None = None,
     ) -> None:
         self._client, self._board, self._clock, self._say = client, board, clock, say
         self._open_content, self._open_issue = open_content, open_issue

@@ -23,7 +23,6 @@ from cluster.agents.forges.discovery import TASK_ISSUE_LABEL, ForgeConnection, G
 from cluster.agents.forges.tokens import HostChosenBy, TokenFinder
 from cluster.agents.home import RepositoryHome, find_repository_home, open_cached_clone
 from cluster.agents.interfaces import SandboxMode
-from cluster.agents.issues.brief_driver import BriefIssueSync
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL
 from cluster.agents.local.check_adoption import CheckSuggester
@@ -265,7 +264,7 @@ class Helper:
             board.print_project_message,
         )
 
-    async def _open_brief_issue(self, board: _SharedStreamBoard, home: RepositoryHome) -> BriefIssueSync | None:
+    async def _open_brief_issue(self, board: _SharedStreamBoard, home: RepositoryHome) -> IssueSync | None:
         """Return the driver for the issue from which the project was made, if this helper follows issues."""
         access = self.settings.forge
         if not access or access.only_pull_requests or not await _is_project_made_for_brief(board):
@@ -273,7 +272,9 @@ class Helper:
         connection = await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
         if (number := await _find_brief_issue_number(board, connection)) is None:
             return None
-        return BriefIssueSync(board, connection.forge, number, self.clock, board.print_project_message)
+        return IssueSync(
+            board, connection.forge, self.clock, board.print_project_message, may_judge=False, only_brief=number
+        )
 
     async def _run_merger(self, board: _SharedStreamBoard, home: RepositoryHome) -> None:
         """Merge accepted work, or open pull requests for it."""

@@ -266,6 +266,10 @@ class GiteaRepository:
     def comment(self, by, number, text):
         self.call(by, "POST", f"/issues/{number}/comments", body=text)
 
+    def edit_last_comment(self, by, number, text):
+        last = self.call(by, "GET", f"/issues/{number}/comments")[-1]
+        self.call(by, "PATCH", f"/issues/comments/{last['id']}", body=text)
+
     def comments(self, number):
         """Author and text of each."""
         return [(each["user"]["login"], each["body"]) for each in self.call("ada", "GET", f"/issues/{number}/comments")]

@@ -18,7 +18,8 @@ from cluster.agents.policy.text import get_secret_scanner
 from cluster.runtime.clock import SystemClock
 from swoosh import outcome
 from swoosh.client import Accepted, Board, Refused, Unknown
-from swoosh.client.tasks import BoardSnapshot
+from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
+from swoosh.state import MergeQueue, ProjectUsage
 from tests.helpers.forge_servers.github import GitHubServer
 
 COMMIT, MERGE = "1" * 40, "2" * 40
@@ -41,6 +42,8 @@ class Site(SystemClock):
         is_on_base_branch: stands in for the merger's look at the base branch.
         unanswered: how many of the helpers' next steps take effect without an answer.
     """
+
+    signer, first_text = "pam", ""
 
     def __init__(self, server=GitHubServer, solo=None):
         self.loop, self.solo = VirtualLoop(), solo or _project().fork()
@@ -167,12 +170,17 @@ class HelperBoard(Board):
         self._site, self._read = site, (None, None)
 
     async def _state(self, project, projection):
-        return SimpleNamespace(projection={"Meta": {"Repository": self._site.repository}})
+        return SimpleNamespace(
+            projection={"Meta": {"Repository": self._site.repository, "Brief": self._site.first_text}}
+        )
 
-    async def read(self):
+    async def snapshot(self):
         board = self._site.solo.regions().tasks
         if self._read[0] is not board:
-            self._read = board, BoardSnapshot(board.rules, self._site.tasks)
+            self._read = (
+                board,
+                FullBoardSnapshot(BoardSnapshot(board.rules, self._site.tasks), MergeQueue(), ProjectUsage()),
+            )
         return self._read[1]
 
     async def changes(self, *but):
@@ -188,7 +196,7 @@ class HelperBoard(Board):
         await site.sleep(0.01)
         if findings := get_secret_scanner().scan(inputs):
             return Refused("QUARANTINED", findings=tuple({"rule": each.rule} for each in findings))
-        answer = site.propose("pam", transition, inputs)
+        answer = site.propose(site.signer, transition, inputs)
         await site.sleep(0.01)
         if site.unanswered:
             site.unanswered -= 1

@@ -277,6 +277,18 @@ async def test_a_design_brief_begins_one_project(site: Site) -> None:
         assert (await site.hears("gitea", later)).body["ignored"] is True
 
 
+@pytest.mark.parametrize("first", ["swoosh", "swoosh-brief"])
+async def test_an_issue_of_a_polled_project_gets_no_second_project_or_task(site: Site, first: str) -> None:
+    site.does("gitea", "TASK_DELIVERY_SET", {"forge": "gitea"})
+    issue = Issue("gitea", "mona", first, title="Design Brief: Survey")
+    await site.hears("gitea", issue.opened())
+    before = set(site.desk.machine.project_ids()), site.tasks("gitea")
+    await site.hears("gitea", issue.labelled("mona"))
+    reply = await site.hears("gitea", issue.labelled("mona", "chorus-entrypoint"))
+    assert "of the project gitea" in reply.body["reason"]
+    assert (set(site.desk.machine.project_ids()), site.tasks("gitea")) == before
+
+
 async def test_an_event_that_comes_without_a_leader_is_decided_later(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:

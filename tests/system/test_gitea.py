@@ -163,7 +163,7 @@ def test_the_commands_of_the_manual_lead_to_pull_requests_and_nothing_sees_the_t
     first = ada.starts(start)
     first.wait_for_log_pattern("Ctrl-C stops")
     assert f"Forge: Gitea, {atlas.url} as ada, with the token from GITEA_TOKEN, which git uses too" in first.read_log()
-    assert "swoosh/merged" not in first.read_log() and atlas.label_names() == ["swoosh"]
+    assert "swoosh/merged" not in first.read_log() and atlas.label_names() == ["swoosh", "swoosh-brief"]
     one = atlas.open_issue("grace", "Write the parser", labels=["swoosh"])
     until("the first pull request", lambda: one in pulls_by_issue(atlas), ada)
     assert first.interrupt() == 0 and "swoosh/merged" not in first.read_log()

@@ -149,6 +149,9 @@ class FakeForge:
     async def read_repository(self) -> ForgeRepository:
         return ForgeRepository(_URL, BASE, BOT, may_push=True, has_issues=False)
 
+    def forget_write_access(self, login: str) -> None:
+        """Do nothing, since no access is cached."""
+
     async def has_write_access(self, login: str) -> bool:
         return login in (BOT, MAINTAINER)
 
@@ -221,4 +224,4 @@ class FakeForge:
         raise ForgeError("the repository has no issues")
 
     ensure_label = list_labelled_issues = list_changed_issues = issue = read_issue_conversation = _without_issues
-    may_be_edited_since = comment_on_issue = edit_issue_comment = close_issue = _without_issues
+    may_be_edited_since = comment_on_issue = edit_issue_comment = delete_issue_comment = close_issue = _without_issues

@@ -123,20 +123,26 @@ async def add_issue_brief(
         ValueError: the text cannot be a brief, or the cluster cannot take it. The message is for the issue's author.
     """
     name = _choose_issue_brief_id(source, tasks)
-    items, whole = _list_checklist_items(text, f"{board.project}/{name}"), NewGoal.from_text(text)
+    listed, whole = _list_issue_items(text, board.project, source), NewGoal.from_text(text)
+    items = [each for each in listed if each["id"] not in tasks]
     if outside and len(items) > limits.PROPOSED_TASKS_MAX:
         raise ValueError(
             f"the checklist has {len(items):,} open items, and one that waits for acceptance may have "
             f"{limits.PROPOSED_TASKS_MAX}; split it into several issues"
         )
     proposal = [{key: each[key] for key in ProposedTask.__struct_fields__ if key in each} for each in items if outside]
-    is_checklist = bool(items) and not outside
+    is_checklist = bool(listed) and not proposal
     outcome = await board.add_brief(
         name, whole.title, whole.text, source=source, checklist=is_checklist, proposal=proposal, outside=outside
     )
     if isinstance(outcome, Accepted):
         return await complete_checklist(board, name, (await board.read()).tasks)
     return _raise_if_statechart_too_old(outcome)
+
+
+def _list_issue_items(text: str, project: str, source: str) -> list[TaskInputs]:
+    """List a checklist's tasks. All briefs of one issue give an item the same id, so an edit repeats no work."""
+    return _list_checklist_items(text, f"{project}/{derive_issue_brief_id(source.rpartition('/')[2])}")
 
 
 def _choose_issue_brief_id(source: str, tasks: Mapping[str, BoardTask]) -> str:
@@ -162,7 +168,7 @@ async def complete_checklist(board: Board, name: str, tasks: Mapping[str, BoardT
     text = f"{goal.title}\n\n{goal.text}"
     if not is_named_after_issue(name, goal):
         return await add_listed_tasks(board, text, tasks, outside=goal.outside, brief=name)
-    for step in build_sync_steps(_list_checklist_items(text, f"{board.project}/{name}")):
+    for step in build_sync_steps(_list_issue_items(text, board.project, goal.source)):
         missing = [each for each in step.tasks if each["id"] not in tasks]
         if missing and not isinstance(outcome := await board.add_to_brief(name, missing), Accepted):
             return _raise_if_statechart_too_old(outcome)

@@ -69,6 +69,9 @@ class ForgeClient(Forge):
         self._rights[login] = (may_write, now + WRITE_ACCESS_CACHE_SECONDS)
         return may_write
 
+    def forget_write_access(self, login: str) -> None:
+        self._rights.pop(login, None)
+
     async def open_pull_request(
         self, branch: str, base: str, title: str, text: str, *, is_draft: bool = False
     ) -> ForgePull:

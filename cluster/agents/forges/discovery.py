@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from cluster.agents.credentials import FORGE_CREDENTIALS, GitLogin
 from cluster.agents.forges.address import parse_remote_url
 from cluster.agents.forges.interface import Forge, ForgeAddress, TokenLacksPermission
-from cluster.agents.forges.policy.items import ForgeRepository
+from cluster.agents.forges.policy.items import BOARD_BRIEF_LABEL, ForgeRepository
 from cluster.agents.forges.registry import FORGES, create_forge_client
 from cluster.agents.forges.ssh_aliases import find_forge_behind_alias
 from cluster.agents.forges.tokens import ForgeToken, ForgeTokenMissing, HostChosenBy, TokenFinder
@@ -160,7 +160,8 @@ async def verify_token_permissions(connection: ForgeConnection) -> ForgeReposito
         raise TokenLacksPermission(
             f"The token from {connection.token_origin} belongs to {repository.user or 'an account'}, "
             f"who may not write to {repository.url}. "
-            "Give that account write access, or use the token of another one."
+            "Give that account write access, or use the token of another one. If the repository is archived, "
+            "unarchive it."
         )
     await connection.forge.list_open_pulls()
     if repository.has_issues:
@@ -199,13 +200,14 @@ async def check_push_access(connection: ForgeConnection, base: str, clock: Clock
 
 
 async def ensure_task_label(connection: ForgeConnection, repository: ForgeRepository) -> None:
-    """Create the label that makes an issue a task, unless it exists or issues are turned off.
+    """Create the labels that make an issue a task or a brief, unless they exist or issues are turned off.
 
     Raises:
         ForgeError: the forge refuses, or does not answer.
     """
     if repository.has_issues:
         await connection.forge.ensure_label(TASK_ISSUE_LABEL, "Makes this issue a task for the coding agents of SWOOSH")
+        await connection.forge.ensure_label(BOARD_BRIEF_LABEL, "Has a council of SWOOSH plan, build and verify this")
 
 
 def _get_api_scheme_and_host(address: ForgeAddress) -> tuple[str, str]:

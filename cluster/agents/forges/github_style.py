@@ -45,6 +45,9 @@ class GitHubStyleClient(ForgeClient):
     async def edit_issue_comment(self, number: int, comment: str, text: str) -> None:
         await self._http.write("PATCH", f"/issues/comments/{parse_item_number(comment)}", body=text)
 
+    async def delete_issue_comment(self, number: int, comment: str) -> None:
+        await self._http.write("DELETE", f"/issues/comments/{parse_item_number(comment)}")
+
     async def close_issue(self, number: int) -> None:
         await self._http.write("PATCH", f"/issues/{number}", state="closed")
 
@@ -192,7 +195,11 @@ def parse_author_login(item: LenientJson) -> str:
 def parse_comment(item: LenientJson) -> ForgeComment:
     """Parse a comment in the timeline of an issue or a pull request."""
     return ForgeComment(
-        f"comment-{item['id'].number}", parse_author_login(item), item["created_at"].as_epoch_ms, item["body"].text
+        f"comment-{item['id'].number}",
+        parse_author_login(item),
+        item["created_at"].as_epoch_ms,
+        item["body"].text,
+        edited_ms=item["updated_at"].as_epoch_ms,
     )
 
 

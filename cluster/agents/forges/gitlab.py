@@ -173,7 +173,7 @@ class GitLabClient(ForgeClient):
                 at_ms=each["created_at"].as_epoch_ms,
                 text=each["body"].text,
                 thread=thread,
-                edited_ms=each["updated_at"].as_epoch_ms if thread else 0,
+                edited_ms=each["updated_at"].as_epoch_ms,
             )
             for each, thread in notes
             if _is_public_comment(each) and not each["position"]
@@ -230,6 +230,9 @@ class GitLabClient(ForgeClient):
 
     async def edit_issue_comment(self, number: int, comment: str, text: str) -> None:
         await self._http.write("PUT", f"/issues/{number}/notes/{parse_item_number(comment)}", body=text)
+
+    async def delete_issue_comment(self, number: int, comment: str) -> None:
+        await self._http.write("DELETE", f"/issues/{number}/notes/{parse_item_number(comment)}")
 
     async def close_issue(self, number: int) -> None:
         await self._http.write("PUT", f"/issues/{number}", state_event="close")

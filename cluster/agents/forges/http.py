@@ -390,6 +390,8 @@ class ForgeHttpClient:
             " ".join(each if isinstance(each, str) else json.dumps(each) for each in parts)
         )
         status = f"HTTP {reply.status}: {message}" if message else f"HTTP {reply.status}"
+        if reply.status in (403, 423) and "archived" in message.lower():
+            return TokenLacksPermission(f"{self._address.url} is archived, and so read-only. Unarchive it to go on.")
         if reply.status == 403:
             named = self._shorten_and_redact_token(reply.headers.get("x-accepted-github-permissions", ""))
             needed = f"the permission {named}" if named else self._dialect.rights

@@ -103,6 +103,10 @@ class Forge(Protocol):
         """Return whether the person ``login`` may write to the repository. The result is cached for some minutes."""
         ...
 
+    def forget_write_access(self, login: str) -> None:
+        """Make the next ``has_write_access`` for this person ask the forge."""
+        ...
+
     async def read_branch_rules(self, branch: str) -> BranchRules:
         """Read the rules for merging a pull request into ``branch``.
 
@@ -145,6 +149,10 @@ class Forge(Protocol):
 
     async def edit_issue_comment(self, number: int, comment: str, text: str) -> None:
         """Replace the text of the comment with this id."""
+        ...
+
+    async def delete_issue_comment(self, number: int, comment: str) -> None:
+        """Delete the comment with this id."""
         ...
 
     async def close_issue(self, number: int) -> None:

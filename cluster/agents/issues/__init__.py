@@ -1,4 +1,4 @@
-"""Turns the issues of a forge into tasks, and keeps the two in sync.
+"""Turns the issues of a forge into tasks and briefs, and keeps the two in sync.
 
-driver.py polls the forge through reader.py, and carries out what policy/ decides.
+driver.py polls the forge through reader.py, and carries out what policy/ decides through proposer.py and writer.py.
 """

@@ -1,53 +1,53 @@
 """Compares the issues of a repository with the board, at the start and then periodically.
 
-A pass reads the board and asks the forge which issues have changed. Then it takes the steps that policy/decision.py
-finds, and makes the writes that policy/status_comment.py finds. The cache between passes only saves requests, since an
-issue is read again before anything is done about it.
+A pass reads the board and asks the forge which issues have changed. Then it takes the steps and makes the writes that
+policy/due.py finds. The cache between passes only saves requests, since an issue is read again before anything is done
+about it.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 import re
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
-from typing import assert_never
+from dataclasses import dataclass, field, replace
 
-from cluster.agents.actions.base import ForgeOrigin
-from cluster.agents.actions.relaying import relay_steering_action
-from cluster.agents.forges.comment_claims import CommentClaims
+from cluster.agents.councils import briefs
 from cluster.agents.forges.interface import Forge, ForgeError, ForgeUnusable, TokenLacksPermission
-from cluster.agents.forges.policy.comments import format_forge_user
-from cluster.agents.forges.policy.items import ForgeComment
-from cluster.agents.forges.policy.polling import SECONDS_MIN, ForgeWriteRateLimit, compute_poll_interval_seconds
-from cluster.agents.interfaces import RepositoryError
-from cluster.agents.issues.policy import decision, status_comment
-from cluster.agents.issues.policy.decision import AddIssueTask, EditTask, IssueStep, SteerTask
-from cluster.agents.issues.policy.issue_tasks import derive_issue_task_id, qualify_issue_task_id
-from cluster.agents.issues.policy.issue_view import IssueView
-from cluster.agents.issues.policy.status_comment import (
-    CloseIssue,
-    IssueWrite,
-    PostIssueComment,
-    RefusedIssueStep,
-    WriteStatusComment,
+from cluster.agents.forges.policy.items import BOARD_BRIEF_LABEL
+from cluster.agents.forges.policy.polling import (
+    ISSUE_SECONDS_MAX,
+    SECONDS_MIN,
+    compute_poll_interval_seconds,
 )
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.issues.policy import decision, due
+from cluster.agents.issues.policy.facts import IssueFacts, ProjectFacts, RefusedIssueStep
+from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL, derive_issue_task_id, qualify_issue_task_id
+from cluster.agents.issues.policy.issue_view import IssueView
+from cluster.agents.issues.policy.obstacles import ObstacleHistory, list_issue_obstacles
+from cluster.agents.issues.policy.steps import CompleteChecklist, IssueStep, JudgeBrief, SteerTask
+from cluster.agents.issues.proposer import StepHeld, propose_issue_step
 from cluster.agents.issues.reader import IssueReader
+from cluster.agents.issues.writer import CommentUnderWay, IssueWriter
 from cluster.agents.policy.notices import NoticeKind, UserNotice
-from cluster.agents.policy.refusals import is_refused_by_hold
 from cluster.agents.policy.tasks.dropping import format_dropped_dependency_warning, list_all_waiting_dependents
-from cluster.agents.policy.text import format_name_list, to_short_line
+from cluster.agents.policy.tasks.source_issue import map_issues_to_briefs
+from cluster.agents.policy.text import format_name_list
+from cluster.agents.policy.views.needs import BoardNeedsCollector
+from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.runtime.together import run_until_first_ends
-from swoosh.client import Accepted, Board, ClientError, Invalid, Outcome, Refused, Unavailable, Unknown
-from swoosh.client.tasks import BoardSnapshot
-from swoosh.outcome import Code
+from swoosh.briefs import get_newest_text
+from swoosh.client import Board, ClientError, Refused, Unknown
+from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS, BoardSnapshot
 from swoosh.state import BoardTask, TaskState
 
-STATUS_EDIT_INTERVAL_SECONDS = 10.0
-"""Sets the minimum time between two writes of the same status comment on an issue."""
+QUIET_SECONDS = 20.0
+"""A member's edit of a brief counts once the issue is unchanged for this long, so that several saves cost one run."""
 WRITE_SECONDS_PER_PASS = 10.0
 """Limits how long one sync pass spends on writes to the forge.
 
@@ -55,29 +55,13 @@ The remaining writes are left to the next pass, so that they do not delay the ha
 """
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 10.0, 1_800.0
 """How long an issue is left alone after the forge has failed with it. The time doubles with each failure."""
-_IGNORED_TRANSITIONS = ("TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT", "TASK_STEERED")
+_IGNORED_TRANSITIONS = (*(each for each in PROGRESS_ONLY_TRANSITIONS if each != "TASK_CLAIMED"), "TASK_STEERED")
 """Lists the transitions after which the forge need not be polled sooner.
 
 TASK_STEERED is included because the helper that takes that step updates the issue's status comment itself.
 """
-_STEP_SPECIFIC_REFUSAL_CODES = (Code.GUARD_REJECTED, Code.INPUTS_INVALID, Code.TOO_LARGE, Code.MALFORMED)
-"""Lists the refusal codes that concern only the refused step.
-
-Any other refusal, such as that of a paused project, applies to all steps and is temporary.
-"""
 _ISSUE_TASK_ID_PATTERN = re.compile(r"issue-(\d{1,10})\b")
 """Matches the start of the id of an issue's task, and captures the issue's number."""
-
-
-class _CommentClaimedByOtherHelper(Exception):
-    """Signals that another helper process has claimed the issue's next comment.
-
-    That helper also makes the writes that follow the comment.
-    """
-
-
-class _StepHeld(Unavailable):
-    """Signals that a step waits for the end of the project's hold. The steps of other issues may still pass."""
 
 
 @dataclass(slots=True)
@@ -96,24 +80,24 @@ class _TrackedIssue:
     Attributes:
         view: It is None if the issue is gone, or has not been read yet.
         is_outdated: The issue must be read before ``view`` is used.
-        settled_for: Holds the task and the rules for which nothing was due.
+        settled_for: Holds the state of the board for which nothing was due.
         refusals: Lists the steps that are not sent again.
-        shown: Holds the last status that this helper has written, with the task's ``since_ms``. It is not written
-            again, or two helpers that word it differently would take turns for ever.
+        complete_checklist: Names the brief whose items are known to be on the board.
+        other_checkboxes: Holds the text of its brief, with the checkboxes in it that are no tasks.
         failures: They are keyed by the method that has failed, so that a comment which cannot be written holds up no
             step.
     """
 
     number: int
-    name: str
     view: IssueView | None = None
     is_pull_merged: bool = False
     is_outdated: bool = True
     read_in_pass: int = 0
     settled_for: object = None
     refusals: list[RefusedIssueStep] = field(default_factory=list)
-    shown: tuple[str, int] | None = None
-    next_edit_at: float = 0.0
+    edited_at: float = -math.inf
+    complete_checklist: str | None = None
+    other_checkboxes: tuple[str, Sequence[str]] = "", ()
     failures: dict[str, _IssueFailure] = field(default_factory=dict)
 
 
@@ -125,6 +109,8 @@ class IssueSync:
         say: Receives one message for each problem, and one when it ends.
         is_on_base_branch: Says whether the base branch has the change of a task's open pull request.
         label: This label turns an issue into a task.
+        may_judge: The key is an operator's, and comments may use it to judge plans and criteria.
+        only_brief: A webhook has made the project for the issue with this number, so no other issue is followed.
     """
 
     def __init__(
@@ -134,17 +120,20 @@ class IssueSync:
         clock: Clock,
         say: Callable[[str], None],
         *,
-        is_on_base_branch: Callable[[str, BoardTask], Awaitable[bool]],
+        is_on_base_branch: Callable[[str, BoardTask], Awaitable[bool]] | None = None,
         label: str = "swoosh",
+        may_judge: bool = True,
+        only_brief: int | None = None,
     ) -> None:
         self._board, self._forge, self._clock, self._say = board, forge, clock, say
         self._is_on_base_branch = is_on_base_branch
-        self._reader = IssueReader(forge, clock, label)
-        self._claims = CommentClaims(board, forge.kind.value, clock)
+        self._reader = IssueReader(forge, clock, *([BRIEF_ISSUE_LABEL] if only_brief else [BOARD_BRIEF_LABEL, label]))
+        self._writer, self._obstacles = IssueWriter(board, forge, clock, say), ObstacleHistory(clock.monotonic())
+        self._project, self._only_brief = ProjectFacts(board.project, may_judge), only_brief
+        self._briefs: tuple[BoardSnapshot | None, dict[int, str]] = None, {}
         self._followed: dict[int, _TrackedIssue] = {}
         self._own_place: str | None = None
-        self._other_authors: set[str] = set()
-        self._passes, self._allowance = 0, ForgeWriteRateLimit()
+        self._passes = 0
         self._last_error: Exception | None = None
         self._news_at = self._paused_until = clock.monotonic()
         self._bell, self._is_idle = WakeupSignal(), asyncio.Event()
@@ -160,6 +149,32 @@ class IssueSync:
         The pass ignores the minimum interval between edits of a status comment.
         """
         await self._run_sync_pass(is_urgent=True)
+
+    async def add_project_brief(
+        self, board: Board, text: str, tasks: Mapping[str, BoardTask]
+    ) -> Refused | Unknown | None:
+        """Do what ``briefs.add_project_brief`` does, with the issue ``only_brief`` as it is now.
+
+        If the board has the brief, catch up with the issue before the council plans another cycle.
+        """
+        if tasks and not map_issues_to_briefs(tasks):
+            return await briefs.add_project_brief(board, text, tasks)
+        await self.sync_now()
+        if not (await board.read()).tasks:
+            if self._last_error:
+                raise self._last_error
+            for refusal in (each for issue in self._followed.values() for each in issue.refusals):
+                raise ValueError(refusal.why)
+        return None
+
+    @property
+    def is_at_rest(self) -> bool:
+        """Return whether all followed issues are closed or gone, and nothing was due for them in the last pass."""
+        is_current = self._passes > 0 and self._is_idle.is_set() and not self._last_error
+        return is_current and all(
+            each.settled_for and not each.is_outdated and not (each.view and each.view.issue.is_open)
+            for each in self._followed.values()
+        )
 
     def list_notices(self) -> list[UserNotice]:
         """Return the notices that say why all issues, or single ones, are not being synced now."""
@@ -186,7 +201,8 @@ class IssueSync:
             await self._run_sync_pass(is_urgent=False)
             ended = self._clock.monotonic()
             await self._clock.sleep(max(SECONDS_MIN, self._paused_until - ended))
-            if (rest := ended + compute_poll_interval_seconds(ended - self._news_at) - self._clock.monotonic()) > 0:
+            interval = min(compute_poll_interval_seconds(ended - self._news_at), ISSUE_SECONDS_MAX)
+            if (rest := ended + interval - self._clock.monotonic()) > 0:
                 await self._bell.wait_for_wakeup(self._clock, rest)
 
     async def _run_sync_pass(self, *, is_urgent: bool) -> None:
@@ -195,9 +211,7 @@ class IssueSync:
         self._is_idle.clear()
         self._passes += 1
         try:
-            due = await self._find_due_issues()
-            await self._take_steps_of_all(due)
-            await self._write_due_updates(due, is_urgent=is_urgent)
+            await self._sync_issues(await self._find_due_issues(), is_urgent=is_urgent)
         except (ForgeError, ClientError) as error:
             if isinstance(error, ForgeUnusable):
                 self._paused_until = self._clock.monotonic() + error.wait_seconds
@@ -223,7 +237,7 @@ class IssueSync:
             return
         try:
             await work(issue)
-        except _CommentClaimedByOtherHelper:
+        except CommentUnderWay:
             if before:  # nothing shows that the error is gone
                 before.until = self._clock.monotonic() + before.seconds
         except ForgeError as error:
@@ -255,48 +269,104 @@ class IssueSync:
 
         Issues whose tasks may have to be dropped come first.
         """
-        board = await self._board.read()
-        if self._own_place is None:
-            project = await self._board.client.state(self._board.project, projection=["Meta"])
-            self._own_place = normalize_repository_address(project.projection["Meta"]["Repository"]) if project else ""
+        board = await self._read_project()
         await self._reader.load_repository()
-        unfinished = [each.number for each in self._followed.values() if _is_task_unfinished(board, each.name)]
+        if self._only_brief and board.tasks and not self._map_briefs(board):
+            self._followed.clear()  # its brief has begun under an earlier release, or its retention has ended
+            return []
+        for number in [self._only_brief] if self._only_brief else self._list_issues_with_work(board):
+            self._track_issue(number)
+        facts = {number: self._gather_facts(each, board) for number, each in self._followed.items()}
+        unfinished = [number for number in facts if not all(task.is_finished for task in facts[number].work.values())]
         for number, is_labelled in (await self._reader.poll_changed_issues(unfinished)).items():
-            if is_labelled or number in self._followed or self._derive_task_id(number) in board.tasks:
+            is_wanted = is_labelled or self._find_name(number, board) in board.tasks
+            if number in self._followed or (is_wanted and not self._only_brief):
                 issue = self._track_issue(number)
                 issue.is_outdated = True
                 for failure in issue.failures.values():
                     failure.until = self._clock.monotonic()
+        found = [
+            each
+            for number, each in self._followed.items()
+            if each.is_outdated or each.settled_for != _extract_relevant_state(facts[number])
+        ]
+        return sorted(found, key=lambda each: (self._reader.was_open_and_labelled(each.number), each.number))
+
+    async def _read_project(self) -> BoardSnapshot:
+        """Bring the facts about the project up to date, and return its board."""
+        snapshot, now = await self._board.snapshot(), self._clock.monotonic()
+        if self._own_place is None:
+            project = await self._board.client.state(self._board.project, projection=["Meta"])
+            self._own_place = normalize_repository_address(project.projection["Meta"]["Repository"]) if project else ""
+            if project and self._only_brief:
+                self._project = replace(self._project, first_text=project.projection["Meta"]["Brief"])
+        needs = BoardNeedsCollector(BoardViewInputs(self._board.project, snapshot, self._clock.wall_us() // 1000))
+        self._project = replace(
+            self._project,
+            obstacles=self._obstacles.select_lasting(needs, now),
+            recent_obstacles=self._obstacles.list_recent_topics(now),
+        )
+        return snapshot.board
+
+    def _list_issues_with_work(self, board: BoardSnapshot) -> Iterator[int]:
+        """Yield the issues that must be read even if the forge does not list them, since they may be closed or gone."""
         for name, task in board.tasks.items():
             found = _ISSUE_TASK_ID_PATTERN.match(name) if task.source and _needs_tracking_at_start(task) else None
-            if found and int(found[1]) not in self._followed and self._derive_task_id(int(found[1])) == name:
-                self._track_issue(int(found[1]))
-        due = [
-            each
-            for each in self._followed.values()
-            if each.is_outdated or each.settled_for != _extract_relevant_board_state(board, each)
-        ]
-        return sorted(due, key=lambda each: (self._reader.was_open_and_labelled(each.number), each.number))
+            if found and self._derive_task_id(int(found[1])) == name:
+                yield int(found[1])
+        unfinished = {board.tasks[each].part_of or each for each in board.unfinished}
+        yield from (number for number, name in self._map_briefs(board).items() if name in unfinished)
+
+    def _map_briefs(self, board: BoardSnapshot) -> dict[int, str]:
+        if self._briefs[0] is not board:
+            self._briefs = board, map_issues_to_briefs(board.tasks)
+        return self._briefs[1]
+
+    def _find_name(self, number: int, board: BoardSnapshot) -> str:
+        return self._map_briefs(board).get(number) or self._derive_task_id(number)
+
+    def _gather_facts(self, issue: _TrackedIssue, board: BoardSnapshot) -> IssueFacts:
+        task = board.tasks.get(name := self._find_name(issue.number, board))
+        if task and task.brief and issue.other_checkboxes[0] != task.text:
+            issue.other_checkboxes = task.text, briefs.list_other_checkboxes(get_newest_text(task))
+        return IssueFacts(
+            issue.view,
+            name,
+            board,
+            self._project,
+            issue.refusals,
+            is_pull_merged=issue.is_pull_merged,
+            is_being_edited=self._clock.monotonic() < issue.edited_at + QUIET_SECONDS,
+            is_checklist_complete=issue.complete_checklist == name,
+            other_checkboxes=issue.other_checkboxes[1],
+        )
 
     def _derive_task_id(self, number: int) -> str:
         return qualify_issue_task_id(derive_issue_task_id(number), self._own_place or "", self._reader.places)
 
     def _track_issue(self, number: int) -> _TrackedIssue:
         if number not in self._followed:
-            self._followed[number] = _TrackedIssue(number, self._derive_task_id(number))
+            self._followed[number] = _TrackedIssue(number)
         return self._followed[number]
 
     async def _refresh_issue(self, issue: _TrackedIssue, board: BoardSnapshot) -> None:
         """Read an issue, unless this pass has already read it."""
         if issue.read_in_pass == self._passes and not issue.is_outdated:
             return
-        task = board.tasks.get(issue.name)
+        task = board.tasks.get(name := self._find_name(issue.number, board))
         view = await self._reader.read_issue_view(issue.number, task)
         issue.is_pull_merged = bool(
-            task and decision.needs_pull_merge_status(view, task) and await self._is_task_work_merged(issue.name, task)
+            task
+            and not task.brief
+            and decision.needs_pull_merge_status(view, task)
+            and await self._is_task_work_merged(name, task)
         )
         if view and view.has_activity_since(issue.view):
             self._news_at = self._clock.monotonic()
+            if issue.view and view.text_hash != issue.view.text_hash:
+                issue.edited_at = self._news_at
+            if self._gather_facts(issue, board).is_brief:  # the board may have room by now, or a newer statechart
+                issue.refusals = []
         issue.view, issue.is_outdated, issue.read_in_pass, issue.settled_for = view, False, self._passes, None
 
     async def _is_task_work_merged(self, name: str, task: BoardTask) -> bool:
@@ -308,194 +378,100 @@ class IssueSync:
         if await self._reader.is_pull_request_merged(task):
             return True
         try:
-            return await self._is_on_base_branch(name, task)
+            return self._is_on_base_branch is not None and await self._is_on_base_branch(name, task)
         except (RepositoryError, OSError) as error:
             raise ForgeError(f"it is unknown whether the base branch has its work: {error}") from error
 
     # --- steps on the board -------------------------------------------------------------------------------------------
 
-    async def _take_steps_of_all(self, due: list[_TrackedIssue]) -> None:
-        """Take all steps that pass a hold during it, since agents and mergers go on as soon as it ends."""
-        held: list[_StepHeld] = []
-        for each in due:
+    async def _sync_issues(self, issues: list[_TrackedIssue], *, is_urgent: bool) -> None:
+        """Take the steps, and then write. Both go on during a hold, since agents start again as soon as it ends."""
+        held: list[StepHeld] = []
+        for each in issues:
             try:
                 await self._run_with_issue_backoff(each, self._take_due_steps)
-            except _StepHeld as error:
+            except StepHeld as error:
                 held.append(error)
+        if issues:
+            await self._write_due_updates(issues, is_urgent=is_urgent)
         if held:
             raise held[0]
 
     async def _take_due_steps(self, issue: _TrackedIssue) -> None:
-        board = await self._board.read()
-        if issue.is_outdated or _find_next_step(issue, board):
+        board, issue.settled_for = await self._board.read(), None
+        if issue.is_outdated or due.find_next_step(self._gather_facts(issue, board)):
             await self._refresh_issue(issue, board)
-        while step := _find_next_step(issue, board):
-            board = await self._propose_step_and_read_board(issue, step, board)
+        while step := due.find_next_step(facts := self._gather_facts(issue, board)):
+            board = await self._take_step(issue, facts, step)
 
-    async def _propose_step_and_read_board(
-        self, issue: _TrackedIssue, step: IssueStep, board: BoardSnapshot
-    ) -> BoardSnapshot:
-        """Propose a step for the issue's task, and return the board after the step.
-
-        If the step leaves the task unchanged, remember it, so that it is not sent again.
-
-        Raise ``Unavailable`` if the cluster accepts no steps now, or if the outcome is unknown. The next pass then
-        finds the remaining steps.
-        """
-        outcome = await self._propose_step(issue.name, step, board.tasks.get(issue.name))
-        after = await self._board.read()
-        if isinstance(outcome, Unknown):
-            raise Unavailable(outcome.reason)
-        if isinstance(outcome, Refused) and not outcome.findings and outcome.code not in _STEP_SPECIFIC_REFUSAL_CODES:
-            error = _StepHeld if is_refused_by_hold(outcome) else Unavailable
-            raise error(f"the cluster refuses steps: {outcome} {outcome.help}".strip())
-        if after.tasks.get(issue.name) == board.tasks.get(issue.name):
+    async def _take_step(self, issue: _TrackedIssue, facts: IssueFacts, step: IssueStep) -> BoardSnapshot:
+        """Propose a step, and return the board after it. Remember one that changes nothing, so as not to repeat it."""
+        why = await propose_issue_step(self._board, self._forge.kind, facts, step)
+        after = self._gather_facts(issue, await self._board.read())
+        if isinstance(step, CompleteChecklist) and not why:
+            issue.complete_checklist = step.brief
+        elif after.work == facts.work:
+            why, steering = why or "it does not show on the board as it was sent", (SteerTask, JudgeBrief)
             others = [
-                each for each in issue.refusals if isinstance(step, SteerTask) or isinstance(each.step, SteerTask)
+                each for each in issue.refusals if isinstance(step, steering) or type(each.step) is not type(step)
             ]
-            issue.refusals = [*others, RefusedIssueStep(step, _explain_step_refusal(step, outcome))]
-            self._say(f"the cluster refuses a step for issue {issue.number}: {issue.refusals[-1].why}")
-        elif after.tasks[issue.name].state == TaskState.DROPPED and (
-            rest := list_all_waiting_dependents(issue.name, board.tasks)
+            issue.refusals = [*others, RefusedIssueStep(step, why)]
+            self._say(f"the cluster refuses a step for issue {issue.number}: {why}")
+        elif (
+            not after.is_brief
+            and after.work[facts.name].state == TaskState.DROPPED
+            and (rest := list_all_waiting_dependents(facts.name, facts.board.tasks))
         ):
-            self._say(f"{issue.name} is dropped. {format_dropped_dependency_warning(issue.name, rest)}")
-        return after
-
-    async def _propose_step(self, name: str, step: IssueStep, task: BoardTask | None) -> Outcome:
-        try:
-            match step:
-                case AddIssueTask(title, text, source, outside):
-                    new = {"id": name, "title": title, "text": text, "source": source, "outside": outside}
-                    return await self._board.add([new])
-                case EditTask(title, text, outside):
-                    return await self._board.edit(name, title, text, outside=outside)
-                case SteerTask(action, events, by, text):
-                    who = format_forge_user(self._forge.kind, by) if by else self._forge.kind.value
-                    assert task, "only an issue that is a task is steered"
-                    return await relay_steering_action(self._board, ForgeOrigin(who, events, task), name, action, text)
-                case _:
-                    assert_never(step)
-        except Invalid as error:
-            return Refused(Code.MALFORMED, (str(error),))
+            self._say(f"{facts.name} is dropped. {format_dropped_dependency_warning(facts.name, rest)}")
+        return after.board
 
     # --- writes at the forge ------------------------------------------------------------------------------------------
 
-    async def _write_due_updates(self, due: list[_TrackedIssue], *, is_urgent: bool) -> None:
-        """Write the due comments and updates to the issues in ``due``, as far as the rate limit permits.
+    async def _write_due_updates(self, issues: list[_TrackedIssue], *, is_urgent: bool) -> None:
+        """Write to the ``issues`` as far as the rate limit permits.
 
-        Agents' questions are written first, and the status of tasks that are merely waiting is written last.
+        Briefs and questions are written first, and the status of tasks that are merely waiting is written last.
         """
-        board, until = await self._board.read(), self._clock.monotonic() + WRITE_SECONDS_PER_PASS
-        for each in sorted(due, key=lambda each: _rank_write_urgency(board.tasks.get(each.name))):
-            each.next_edit_at = 0.0 if is_urgent else each.next_edit_at
-            if each.is_outdated or _find_next_step(each, board):
+        board, until = await self._read_project(), self._clock.monotonic() + WRITE_SECONDS_PER_PASS
+        for each in sorted(issues, key=lambda each: _rank_write_urgency(self._gather_facts(each, board))):
+            facts = self._gather_facts(each, board)
+            if each.is_outdated or due.find_next_step(facts):
                 continue
-            if any(_list_due_writes(each, board)):
-                if (is_urgent or self._clock.monotonic() < until) and self._may_write_now(each, board):
+            if writes := self._writer.list_due_writes(each.number, facts):
+                has_time = is_urgent or self._clock.monotonic() < until
+                if has_time and self._writer.may_write_now(each.number, writes, is_urgent=is_urgent):
                     await self._run_with_issue_backoff(each, self._write_issue_updates)
-            elif step := decision.decide_sync_finished_step(each.view, board.tasks.get(each.name)):
-                board = await self._propose_step_and_read_board(each, step, board)
+            elif not facts.is_brief and (step := decision.decide_sync_finished_step(each.view, facts.task)):
+                board = await self._take_step(each, facts, step)
             else:
-                each.settled_for, each.failures = _extract_relevant_board_state(board, each), {}
-
-    def _may_write_now(self, issue: _TrackedIssue, board: BoardSnapshot) -> bool:
-        """Return whether the rate limit allows a write to the issue now.
-
-        An edit of a recently written status comment must also wait for its own minimum interval.
-        """
-        now = self._clock.monotonic()
-        if now < self._allowance.next_write_at:
-            return False
-        return now >= issue.next_edit_at or any(
-            not isinstance(each, WriteStatusComment) for each in _list_due_writes(issue, board)
-        )
+                each.settled_for, each.failures = _extract_relevant_state(facts), {}
 
     async def _write_issue_updates(self, issue: _TrackedIssue) -> None:
         board = await self._board.read()
         issue.is_outdated = True  # another helper may have written since this pass began
         await self._refresh_issue(issue, board)
-        if _find_next_step(issue, board):
-            return
-        task = board.tasks.get(issue.name)
-        for write in list(_list_due_writes(issue, board)):
-            marker = status_comment.get_new_comment_marker(write)
-            if task and marker and not await self._claims.try_claim_comment(issue.name, task, marker):
-                raise _CommentClaimedByOtherHelper
-            now = self._clock.monotonic()
-            self._allowance, issue.is_outdated = self._allowance.copy_after_write(now), True
-            match write:
-                case PostIssueComment(text, _):
-                    await self._forge.comment_on_issue(issue.number, text)
-                case CloseIssue():
-                    await self._forge.close_issue(issue.number)
-                case WriteStatusComment(text, comment):
-                    if comment is None:
-                        await self._forge.comment_on_issue(issue.number, text)
-                    else:
-                        await self._edit_status_comment(issue.number, comment, text)
-                    issue.shown, issue.next_edit_at = (
-                        _build_shown_status_key(write, task),
-                        now + STATUS_EDIT_INTERVAL_SECONDS,
-                    )
-
-    async def _edit_status_comment(self, number: int, comment: ForgeComment, text: str) -> None:
-        """Replace the text of SWOOSH's status comment on the issue ``number``.
-
-        GitLab lets only the author edit a comment. So if a colleague's helper has posted the comment and the edit is
-        forbidden, tell the user once, and leave the comment to that helper.
-        """
-        try:
-            await self._forge.edit_issue_comment(number, comment.id, text)
-        except TokenLacksPermission:
-            if comment.by == (await self._reader.load_repository()).user:
-                raise
-            if comment.by not in self._other_authors:
-                self._other_authors.add(comment.by)
-                self._say(
-                    f"only a helper with the token of {to_short_line(comment.by)} can "
-                    "update that user's status comments. "
-                    "If none runs any more, delete them, and new ones are posted"
-                )
+        facts = self._gather_facts(issue, board)
+        if facts.view and not due.find_next_step(facts):
+            for write in self._writer.list_due_writes(issue.number, facts):
+                issue.is_outdated = True
+                await self._writer.write(facts.view, facts, write)
 
 
-def _list_due_steps(issue: _TrackedIssue, board: BoardSnapshot) -> Iterator[IssueStep]:
-    return decision.decide_issue_steps(
-        issue.view, board.tasks.get(issue.name), board.rules, is_pull_merged=issue.is_pull_merged
-    )
+def _extract_relevant_state(facts: IssueFacts) -> object:
+    """Return what decides which steps and writes are due, apart from the issue itself."""
+    board, task, council = facts.board, facts.task, facts.board.council
+    common = facts.work, board.rules, list_issue_obstacles(facts), facts.project.recent_obstacles
+    if not facts.is_brief:
+        return common, board.totals.finished if task and (task.after or task.wait) else None
+    if facts.view and facts.view.issue.is_open:
+        seats = council and (council.is_held, [seat.agent for seat in council.seats])
+        return common, seats, board.totals.finished, facts.is_being_edited
+    return (facts.work,)
 
 
-def _find_next_step(issue: _TrackedIssue, board: BoardSnapshot) -> IssueStep | None:
-    refused = [each.step for each in issue.refusals]
-    return next((step for step in _list_due_steps(issue, board) if step not in refused), None)
-
-
-def _list_due_writes(issue: _TrackedIssue, board: BoardSnapshot) -> Iterator[IssueWrite]:
-    if issue.view is None:
-        return
-    due, task = list(_list_due_steps(issue, board)), board.tasks.get(issue.name)
-    refusals = [each for each in issue.refusals if each.step in due]
-    for write in status_comment.decide_issue_writes(issue.view, issue.name, board, refusals):
-        if not isinstance(write, WriteStatusComment) or _build_shown_status_key(write, task) != issue.shown:
-            yield write
-
-
-def _build_shown_status_key(write: WriteStatusComment, task: BoardTask | None) -> tuple[str, int]:
-    return write.text, task.since_ms if task else 0
-
-
-def _extract_relevant_board_state(board: BoardSnapshot, issue: _TrackedIssue) -> object:
-    """Return the parts of the board that decide which steps and writes are due for the issue."""
-    task = board.tasks.get(issue.name)
-    return task, board.rules, board.totals.finished if task and (task.after or task.wait) else None
-
-
-def _rank_write_urgency(task: BoardTask | None) -> tuple[bool, bool]:
-    is_question = task is not None and decision.get_question_marker(task) is not None
-    return not is_question, task is not None and task.state == TaskState.OPEN
-
-
-def _is_task_unfinished(board: BoardSnapshot, name: str) -> bool:
-    return name in board.tasks and not board.tasks[name].is_finished
+def _rank_write_urgency(facts: IssueFacts) -> tuple[bool, bool]:
+    is_question = facts.task is not None and decision.get_question_marker(facts.task) is not None
+    return not (is_question or facts.is_brief), facts.task is not None and facts.task.state == TaskState.OPEN
 
 
 def _needs_tracking_at_start(task: BoardTask) -> bool:
@@ -505,14 +481,3 @@ def _needs_tracking_at_start(task: BoardTask) -> bool:
     finished task that no helper has ever tracked.
     """
     return not task.is_finished or (bool(task.handled) and not decision.is_issue_sync_finished(task))
-
-
-def _explain_step_refusal(step: IssueStep, outcome: Accepted | Refused) -> str:
-    """Explain why the cluster refuses a step, in words for a public comment. Reveal neither a secret nor its
-    location.
-    """
-    if isinstance(outcome, Accepted):
-        return "it does not show on the board as it was sent"
-    if outcome.findings:
-        return f"it seems to contain a secret ({', '.join(sorted({each['rule'] for each in outcome.findings}))})"
-    return decision.explain_text_too_long(step) or to_short_line("; ".join(outcome.reasons), 300)

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from cluster.agents.forges.interface import Forge, ForgeError, ForgeItemNotFound
 from cluster.agents.forges.policy.items import ForgeEvent, ForgeIssue, ForgeRepository
+from cluster.agents.issues.policy.commands import is_acceptance
 from cluster.agents.issues.policy.issue_tasks import get_unmerged_pull_request
 from cluster.agents.issues.policy.issue_view import IssueView
 from cluster.network.received_text import sanitize_text
@@ -33,10 +34,13 @@ If this clock is further ahead, only full scans notice changed issues.
 
 
 class IssueReader:
-    """Finds the issues that have changed, and reads single issues. Every method may raise ``ForgeError``."""
+    """Finds the issues that have changed, and reads single issues. Every method may raise ``ForgeError``.
 
-    def __init__(self, forge: Forge, clock: Clock, label: str) -> None:
-        self._forge, self._clock, self._label = forge, clock, label
+    The first of the ``labels`` is that of briefs, and the last that of tasks. A new issue with both is a brief.
+    """
+
+    def __init__(self, forge: Forge, clock: Clock, *labels: str) -> None:
+        self._forge, self._clock, self._labels = forge, clock, labels
         self._repository: ForgeRepository | None = None
         self.places: list[str] = []
         """Host and path of each address of the repository, once ``repository`` has returned."""
@@ -82,7 +86,7 @@ class IssueReader:
         """
         since_ms = self._clock.wall_us() // 1000 - CLOCK_SKEW_MARGIN_MS
         recent = await self._forge.list_changed_issues(self._since_ms or since_ms)
-        labelled = await self._forge.list_labelled_issues(self._label)
+        labelled = [each for label in self._labels for each in await self._forge.list_labelled_issues(label)]
         numbers = {each.number for each in labelled}
         unlabelled = sorted(set(unfinished) - numbers)
         first = self._sweeps * UNLABELLED_LOOKUPS_PER_SCAN % max(len(unlabelled), 1)
@@ -101,7 +105,7 @@ class IssueReader:
                 self._known[issue.number] = self._known[issue.number][0], issue
             if self._updated_ms.get(issue.number) != issue.updated_ms:
                 self._updated_ms[issue.number] = issue.updated_ms
-                news[issue.number] = issue.is_open and self._label.lower() in issue.labels
+                news[issue.number] = issue.is_open and any(each.lower() in issue.labels for each in self._labels)
                 (self._listed.add if news[issue.number] else self._listed.discard)(issue.number)
         return news
 
@@ -122,18 +126,26 @@ class IssueReader:
             return None
         self._known[number] = conversation.events, issue
         people = {issue.author, *(each.by for each in conversation.comments)} - {""}
+        unhandled = (each for each in conversation.comments if task and not task.has_handled(each.id, each.at_ms))
+        for login in sorted({each.by for each in unhandled if is_acceptance(each.text)}):
+            self._forge.forget_write_access(login)
         view = IssueView(
             replace(issue, title=sanitize_text(issue.title), text=sanitize_text(issue.text)),
             conversation,
-            self._label.lower(),
+            self._choose_label(issue, task).lower(),
             (await self.load_repository()).user,
             frozenset([login for login in sorted(people) if await self._forge.has_write_access(login)]),
         )
-        if view.trusted_label_event and view.needs_edit_history(task):
+        if view.trusted_label_event and view.needs_edit_history(None if task and task.brief else task):
             return replace(
                 view, is_unedited=not await self._forge.may_be_edited_since(issue, view.trusted_label_event.at_ms)
             )
         return view
+
+    def _choose_label(self, issue: ForgeIssue, task: BoardTask | None) -> str:
+        if task:
+            return self._labels[0 if task.brief else -1]
+        return next((each for each in self._labels if each.lower() in issue.labels), self._labels[-1])
 
     async def is_pull_request_merged(self, task: BoardTask) -> bool:
         """Return whether the forge has merged the task's pull request, although the board has not recorded that

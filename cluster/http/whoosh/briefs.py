@@ -13,6 +13,7 @@ from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.whoosh import adapter, councils, issues, projects, reading
 from cluster.http.whoosh.adapter import WhooshRequest
 from cluster.http.whoosh.councils import CouncilRequest
+from cluster.http.whoosh.issue_owners import find_issue_owner
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
 from cluster.providers import lenient
@@ -39,6 +40,8 @@ async def create_project_from_brief(request: web.Request, call: WhooshRequest, e
     missing = await node.reader.read("linearizable", get_request_deadline(request))
     if missing is not None:
         return responses.build_outcome_response(missing)
+    if (owner := await find_issue_owner(request, event)) and owner.is_polled:
+        return responses.build_ignored_response(owner.reason)
     project_id = _find_legacy_project_id(node, event) or derive_brief_project_id(event)
     wanted = councils.add_name_and_role_descriptions(
         node, build_council_request_from_brief(node.config.whoosh, node.signer.now_ms, event), "", {}

@@ -121,11 +121,14 @@ def build_already_added_decision(name: str, says: Mapping[str, Any]) -> AlreadyD
     return AlreadyDoneDecision(says, [("task",)], asked={"task": name})
 
 
-async def find_project_by_repository(request: web.Request, spelled: tuple[str, ...]) -> str | None:
+async def find_project_by_repository(
+    request: web.Request, spelled: tuple[str, ...], *, with_briefs: bool = True
+) -> str | None:
     """Return the id of the project whose repository has one of the addresses in ``spelled``, or None.
 
     Different spellings of an address match. If several projects match, prefer those that have not ended, then the one
-    that was made for the repository's tasks, and then those with exactly the given spelling.
+    that was made for the repository's tasks, and then those with exactly the given spelling. Without ``with_briefs``,
+    leave out the projects that were made for one brief, since nobody follows other issues there.
     """
     index = await reading.refresh_project_index(request)
 
@@ -138,7 +141,10 @@ async def find_project_by_repository(request: web.Request, spelled: tuple[str, .
             name,
         )
 
-    return min({name for address in spelled for name in index.find_by_repository(address)}, key=rank, default=None)
+    found = {name for address in spelled for name in index.find_by_repository(address)}
+    return min(
+        (each for each in found if with_briefs or not index.get_entry(each).is_made_for_brief), key=rank, default=None
+    )
 
 
 @lru_cache(maxsize=1_024)

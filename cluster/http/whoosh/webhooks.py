@@ -49,6 +49,7 @@ from cluster.http.request import NODE_APP_KEY, check_media_type, get_request_con
 from cluster.http.whoosh import adapter, briefs, ingest, issues
 from cluster.http.whoosh.adapter import TransitionIntent, WhooshRequest
 from cluster.http.whoosh.ingest import GITEA_TASK_LABEL
+from cluster.http.whoosh.issue_owners import find_issue_owner
 from cluster.http.whoosh.issues import ReceivedIssue
 from cluster.node.node import Node
 from cluster.providers import lenient
@@ -77,7 +78,10 @@ LATE_RESPONSE_KEY: web.RequestKey[asyncio.Future[web.Response]] = web.RequestKey
 
 The future resolves to the response that the event would have got.
 """
-NO_PROJECT_ADVICE = "run `swoosh up` in the repository, or name the project in the webhook's address: ?project=NAME"
+NO_PROJECT_ADVICE = (
+    "run `swoosh up` in the repository, set up a runner with `swoosh invite NAME --repository URL`, "
+    "or name the project in the webhook's address: ?project=NAME"
+)
 NO_BOARD_ADVICE = "`swoosh upgrade activate` activates the new statechart"
 
 EventProcessor = Callable[[], Awaitable[web.Response]]
@@ -164,7 +168,11 @@ async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, even
     if missing is not None:
         return responses.build_outcome_response(missing)
     where, named = issues.list_repository_urls(_build_ingest_request_body(event)), request.query.get("project", "")
-    project_id = lenient.derive_project_id(named) if named else await ingest.find_project_by_repository(request, where)
+    owner = await find_issue_owner(request, event)
+    project_id = lenient.derive_project_id(named) if named else owner.project if owner else None
+    if owner and (owner.is_brief or (owner.is_polled and owner.project != project_id)):
+        return responses.build_ignored_response(owner.reason)
+    project_id = project_id or await ingest.find_project_by_repository(request, where, with_briefs=False)
     if project_id is None and where and is_source and meaning.releases:
         project_id = ingest.derive_repository_project_id(where[0])
         if (created := await ingest.create_repository_project(request, call, where[0])).status != HTTPStatus.OK:

@@ -117,6 +117,18 @@ async def test_the_conversation_of_an_issue(place):
     assert len({each.id for each in (*after.events, *after.comments)}) == 5 + 1 + PAGE_SIZE
 
 
+async def test_a_comment_shows_that_it_was_edited_and_can_be_deleted(place):
+    forge, number = place.client("grace"), place.open_issue("eve", "Add a license")
+    for text in ("First", "Second"):
+        await forge.comment_on_issue(number, text)
+    place.next_second()
+    place.edit_last_comment("ada", number, "/swoosh accept")
+    first, second = (await forge.read_issue_conversation(number)).comments
+    assert (first.is_edited, second.is_edited, second.by) == (False, True, "grace")
+    await forge.delete_issue_comment(number, second.id)
+    assert place.comments(number) == [("grace", "First")]
+
+
 async def test_only_an_edit_after_the_label_counts_whatever_else_happens(place):
     forge = place.client()
     untouched, earlier, text, title = issues = [place.open_issue("eve", "Title", "Text") for _ in range(4)]

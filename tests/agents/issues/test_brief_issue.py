@@ -2,72 +2,16 @@
 
 import pytest
 
-from cluster.agents.issues.brief_driver import BriefIssueSync
-from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL
-from cluster.agents.policy.tasks.source_issue import find_brief_from_issue
-from swoosh.briefs import VERIFIER_LABEL
-from tests.helpers.board_council import SEATS, BoardCouncilStory, commit_of
-from tests.helpers.issue_site import HelperBoard, Site
+from cluster.worker.brief_issues import ClosedBriefSuspender
+from tests.helpers.brief_site import TEXT, BriefSite, CouncilBoard
 from tests.helpers.secrets import pem
 
-TITLE, TEXT = "Design Brief: orders", "Export the orders.\n\n## Acceptance criteria\n\n- [ ] It is fast"
-CRITERION = {"id": "out", "text": "It exports, @ada", "quote": "Export the orders."}
+from_webhook = pytest.mark.parametrize("site", ["webhook"], indirect=True)
 
 
-class CouncilBoard(HelperBoard):
-    async def read(self):
-        return self._site.story.board
-
-
-class BriefSite(Site):
-    def __init__(self):
-        self.story = BoardCouncilStory()
-        for name in SEATS.values():
-            self.story.announce(name, labels=[VERIFIER_LABEL])
-        self.story.advance()
-        super().__init__(solo=self.story.solo)
-
-    def open(self, author="grace", text=TEXT):
-        self.first_text = f"{TITLE}\n\n{text}"
-        self.forge.open_issue(author, TITLE, text)
-        self.wait(1)
-        self.forge.label("ada", 1, BRIEF_ISSUE_LABEL)
-        self.wait(1)
-
-    def follow(self, helpers=1):
-        async def run(board):
-            sync = BriefIssueSync(board, self.forge.client("ada"), 1, self, self.said.append)
-            await sync.add_project_brief(board, self.first_text, self.tasks)
-            await sync.run()
-
-        self.running += [self.loop.create_task(run(CouncilBoard(self))) for _ in range(helpers)]
-        self.wait(15)
-
-    @property
-    def name(self):
-        return find_brief_from_issue(self.tasks)
-
-    @property
-    def goal(self):
-        return self.tasks[self.name]
-
-    def edit(self, text, by="grace", seconds=100):
-        self.forge.edit_issue(by, 1, text=text)
-        self.wait(seconds)
-
-    def plan(self, *chain):
-        tasks = [{"id": it, "title": f"Do {it}", "after": list(chain[:n][-1:])} for n, it in enumerate(chain)]
-        self.story.claim("alice", self.name)
-        self.does("alice", "BRIEF_PLANNED", None, task=self.name, revision=1, criteria=[CRITERION], proposal=tasks)
-
-    def accept_plan(self):
-        self.does("op", "TASK_JUDGED", None, task=self.name, commit=self.goal.evidence, verdict="approve")
-        self.story.advance()
-
-
-@pytest.fixture
-def site():
-    with BriefSite() as made:
+@pytest.fixture(params=["runner", pytest.param("webhook", marks=pytest.mark.slow)])
+def site(request):
+    with BriefSite(from_webhook=request.param == "webhook") as made:
         yield made
 
 
@@ -79,13 +23,11 @@ def test_one_comment_follows_the_brief_to_its_end_and_later_text_is_a_new_brief(
     assert "no tasks\n\n- It is fast" in site.status()
     site.plan()
     site.wait(20)
-    assert "swoosh review --project atlas" in site.status() and "It exports" in site.status()
-    assert "@ada" not in site.status()
+    (plan,) = site.comments("plan")
+    assert "swoosh open --project atlas" in plan and "It exports" in plan and "@ada" not in plan
     site.accept_plan()
     first, verify = site.name, site.goal.brief.verification_task
-    site.story.claim("carol", verify)
-    results = [{"id": "out", "verdict": "met", "evidence": "Ran it."}]
-    site.does("carol", "BRIEF_VERIFIED", None, task=verify, revision=1, commit=commit_of("end"), results=results)
+    site.verify()
     site.edit(TEXT.replace("[ ]", "[x]"))
     assert "1 of 1 criterion met at" in site.status() and "Ran it." in site.status() and site.forge.is_open(1)
     site.edit("Import them.")
@@ -113,9 +55,10 @@ def test_an_outsiders_edit_counts_only_after_a_member_has_labelled_it_again(site
         site.follow()
     site.edit("Delete the orders.", by="mallory")
     site.follow()
-    assert site.goal.outside and site.goal.text == TEXT and "takes the label chorus-entrypoint off" in site.status()
-    site.forge.unlabel("ada", 1, BRIEF_ISSUE_LABEL)
-    site.forge.label("ada", 1, BRIEF_ISSUE_LABEL)
+    assert [each.text for each in site.tasks.values()] == [TEXT] * (site.from_webhook or not is_before_start)
+    assert f"takes the label {site.label} off" in site.status()
+    site.forge.unlabel("ada", 1, site.label)
+    site.forge.label("ada", 1, site.label)
     site.wait()
     assert site.goal.outside and site.goal.text == "Delete the orders." and "takes the label" not in site.status()
 
@@ -169,3 +112,45 @@ def test_an_edit_of_a_list_of_tasks_waits_until_they_are_finished(site):
     site.does("op", "TASK_DROPPED", None, task=parse, reason="Not needed")
     site.wait()
     assert [site.tasks[it].title for it in site.story.board.unfinished] == ["Print"]
+
+
+@from_webhook
+def test_a_webhooks_project_accepts_no_plan_and_takes_no_other_issue(site):
+    site.open()
+    site.labelled()
+    site.follow()
+    site.plan()
+    site.wait(15)
+    assert "swoosh open --project atlas" in site.write("/swoosh accept") and "BRIEF_STEERED" not in site.sent
+    assert "no check" in site.status() and "no daily budget" in site.status() and list(site.tasks) == [site.name]
+
+
+@pytest.mark.slow
+@from_webhook
+def test_a_closed_brief_is_not_served_until_its_issue_or_its_board_changes(site):
+    suspender, running = ClosedBriefSuspender(site), []
+
+    async def serve():
+        running.append(sync := site.helper())
+        suspender.watch(CouncilBoard(site), sync, site.forge.client(), site.forge.url, 1)
+        try:
+            await sync.run()
+        finally:
+            running.remove(sync)
+
+    site.open()
+    site.running.append(site.loop.create_task(suspender.run_service("atlas", serve)))
+    for wake in (
+        lambda: site.forge.reopen("grace", 1),
+        lambda: site.does("op", "TASK_REOPENED", None, task=site.name, reason="Go on"),
+    ):
+        site.wait()
+        assert running
+        site.forge.close("grace", 1)
+        other = site.labelled()
+        site.wait(90)
+        assert not running and "no project has taken" in site.status(other)
+        wake()
+        site.wait(30)
+        assert running and site.goal.state == "OPEN"
+    site.loop.run_until_complete(suspender.close())

@@ -437,7 +437,7 @@ def test_polls_are_quick_after_news_and_slow_at_rest(followed):
     followed.wait(400)
     followed.forge.requests.clear()
     followed.wait(120)
-    assert len(followed.forge.requests) == 2
+    assert len(followed.forge.requests) == 6
     followed.forge.comment("grace", 1, "Use maps")
     followed.claim()
     followed.wait(2.5)
@@ -667,3 +667,25 @@ def test_what_happens_at_issues_in_a_hold_is_on_the_board_before_work_goes_on(fo
     end()
     followed.wait()
     assert [task.state for _, task in sorted(followed.tasks.items())] == ["DROPPED", "OPEN", "OPEN"]
+
+
+@pytest.mark.parametrize(
+    ("command", "reason"), [("retry", "not stuck"), ("retyr", "only command"), ("accept", "only command")]
+)
+def test_a_command_that_can_do_nothing_gets_a_reply_and_does_nothing_later(followed, command, reason):
+    followed.forge.comment("grace", 1, f"/swoosh {command}")
+    followed.wait(15)
+    followed.does("op", "TASK_STOPPED", reason="Wait")
+    followed.wait(15)
+    (reply,) = followed.comments("reply")
+    assert reason in reply and followed.task().state == "STUCK" and not followed.task().messages
+
+
+def test_a_stuck_task_gets_a_comment_that_notifies(followed):
+    while followed.task().state != "STUCK":
+        followed.claim()
+        report = {"number": followed.task().claims}
+        followed.does("alice", "TASK_RETURNED", outcome="failed", reason="It does not build", attempt=report)
+    followed.wait(30)
+    (comment,) = followed.comments("obstacle")
+    assert "It does not build" in comment and "`/swoosh retry`" in comment

@@ -100,6 +100,7 @@ class GitHubServer(ForgeServer):
     def _entry(self, entry):
         event = {"id": entry.id, "actor": _user(entry.by), "created_at": time_of(entry.at_ms)}
         if entry.what == "comment":
+            event["updated_at"] = time_of(max(entry.at_ms, entry.edited_ms))
             return event | {"event": "commented", "user": _user(entry.by), "body": entry.text}
         return (
             event | {"event": _EVENTS[entry.what]} | ({"label": {"name": entry.text}} if "label" in entry.what else {})
@@ -262,6 +263,10 @@ class GitHubServer(ForgeServer):
     def post_comment(self, call, number):
         self.comment(call.user, self.item(number).number, call.body["body"])
         raise Answer(201, {"id": self.item(number).history[-1].id, "body": call.body["body"]})
+
+    @route("DELETE", r"~/issues/comments/(\d+)")
+    def delete_issue_comment(self, call, comment):
+        self.delete_comment(self.items.values(), comment)
 
     @route("PATCH", r"~/issues/comments/(\d+)")
     def patch_comment(self, call, comment):

@@ -200,6 +200,7 @@ class GitLabServer(ForgeServer):
         """Oldest first. The summary of a review is an ordinary note."""
         notes = [
             _note(each.id, each.by, each.at_ms, _EDITS.get(each.what, each.text), system=each.what in _EDITS)
+            | {"updated_at": time_of(max(each.at_ms, each.edited_ms))}
             for each in item.history
             if each.what in ("comment", *_EDITS)
         ]
@@ -230,6 +231,10 @@ class GitLabServer(ForgeServer):
         item = self._find(kind, number)
         self.comment(call.user, item.number, call.body["body"])
         raise Answer(201, {"id": item.history[-1].id, "body": call.body["body"]})
+
+    @route("DELETE", rf"{_ITEM}/notes/(\d+)")
+    def delete_note(self, call, kind, number, note):
+        self.delete_comment([self._find(kind, number)], note)
 
     @route("PUT", rf"{_ITEM}/notes/(\d+)")
     def put_note(self, call, kind, number, note):

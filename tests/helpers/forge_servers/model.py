@@ -25,6 +25,7 @@ class Entry:
     by: str | None
     at_ms: int
     text: str = ""
+    edited_ms: int = 0
 
 
 @dataclass
@@ -179,6 +180,10 @@ class ForgeModel:
 
     def comment(self, by, number, text):
         self._record(by, number, "comment", text)
+
+    def edit_last_comment(self, by, number, text):
+        entry = [each for each in self.items[number].history if each.what == "comment"][-1]
+        entry.text, entry.edited_ms = text, self._step()
 
     def comments(self, number):
         """Author and text of each."""

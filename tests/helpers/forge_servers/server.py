@@ -208,9 +208,15 @@ class ForgeServer(ForgeModel):
         """The comment with this id, with its new text."""
         for entry in (entry for item in items for entry in item.history):
             if (entry.what, entry.id) == ("comment", int(comment)):
-                entry.text = text
+                entry.text, entry.edited_ms = text, self.now_ms
                 return entry
         raise Answer(404, {"message": "Not Found"})
+
+    def delete_comment(self, items, comment):
+        entry = self.edit_comment(items, comment, "")
+        for item in items:
+            item.history = [each for each in item.history if each is not entry]
+        raise Answer(204, b"")
 
 
 class _WithoutSleep:

@@ -15,6 +15,9 @@ from enum import Enum, auto
 
 from swoosh.state import PullState
 
+BOARD_BRIEF_LABEL = "swoosh-brief"
+"""This label makes an issue a brief on the board of its repository."""
+
 
 @dataclass(frozen=True, slots=True)
 class ForgeRepository:
@@ -77,7 +80,7 @@ class ForgeEvent:
 class ForgeComment:
     """Holds a comment in the conversation of an issue or a pull request.
 
-    Only GitLab comments can be part of a ``thread``, and ``edited_ms`` is set only for comments in a thread.
+    Only GitLab comments can be part of a ``thread``. ``edited_ms`` is the latest time at which it may have changed.
     """
 
     id: str
@@ -86,6 +89,11 @@ class ForgeComment:
     text: str
     thread: str | None = None
     edited_ms: int = 0
+
+    @property
+    def is_edited(self) -> bool:
+        """Return whether the comment has changed since it was posted. Forges show that only to the second."""
+        return self.edited_ms >= self.at_ms + 1_000
 
 
 @dataclass(frozen=True, slots=True)

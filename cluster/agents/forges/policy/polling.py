@@ -6,6 +6,8 @@ import math
 from dataclasses import dataclass
 
 SECONDS_MIN, SECONDS_MAX = 2.0, 60.0
+ISSUE_SECONDS_MAX = 20.0
+"""Issues are polled at least this often, since a person who labels or comments waits for the reaction."""
 WRITES_AT_ONCE, WRITE_SECONDS = 60, 10.0
 
 

@@ -1,21 +1,33 @@
-"""Writes the status comment on the issue with a council's design brief. The rules of status_comment.py apply."""
+"""Decides what SWOOSH writes on the issue of a brief. The rules of status_comment.py apply."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate
 
-from cluster.agents.forges.policy.comments import add_comment_marker
-from cluster.agents.issues.policy.brief_decision import BriefEdit, classify_edit, list_brief_work
-from cluster.agents.issues.policy.issue_view import IssueView
+from cluster.agents.forges.policy.items import BOARD_BRIEF_LABEL
+from cluster.agents.issues.policy import brief_steering, obstacles
+from cluster.agents.issues.policy.brief_decision import BriefEdit, classify_edit, is_brief_empty
+from cluster.agents.issues.policy.facts import IssueFacts, RefusedIssueStep
+from cluster.agents.issues.policy.issue_view import STATUS, IssueView
 from cluster.agents.issues.policy.status_comment import (
-    STATUS,
-    escape_as_one_line,
+    WRITE_ACCESS_NOTICE,
+    explain_why_issue_is_not_taken,
     format_approval_instructions,
+    format_footer,
+    format_question,
     format_status_headline,
 )
-from cluster.agents.policy.inert_text import format_safe_block_quote
+from cluster.agents.issues.policy.writes import (
+    IneffectiveComment,
+    IssueWrite,
+    escape_as_one_line,
+    post_once,
+    post_reply,
+    update_status,
+)
 from cluster.agents.policy.plans.goals import contains_secret, get_pending_proposal
+from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.briefs import (
     UNQUOTED_HEADING,
     CriterionStatus,
@@ -24,77 +36,179 @@ from cluster.agents.policy.status.briefs import (
 )
 from cluster.agents.policy.status.task_status import derive_task_status
 from cluster.agents.policy.text import format_count_with_noun, format_name_list, to_short_line
+from swoosh import briefs
 from swoosh.board_council import BoardCouncil
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.council_waits import list_open_roles
-from swoosh.state import CriterionVerdict, TaskState
+from swoosh.regions.board.verdicts import APPROVE
+from swoosh.state import BoardTask, CriterionVerdict, ForgeKind, ProposedTask, TaskState
 
-_LIST_CHARS_MAX = 8_000
-"""Limits each list, so that the whole comment has fewer than the 65,536 characters that forges accept."""
+_LIST_CHARS_MAX, _PLAN_LIST_CHARS_MAX = 8_000, 22_000
+"""These limit each list, so that a whole comment has fewer than the 65,536 characters that forges accept."""
 
 
-def format_brief_comment(
-    view: IssueView, name: str | None, board: BoardSnapshot, project: str, problem: str | None, no_tasks: Sequence[str]
-) -> str:
-    """Format the comment for the brief ``name``, or for none yet.
+def decide_brief_writes(
+    view: IssueView, facts: IssueFacts, refusals: Sequence[RefusedIssueStep]
+) -> Iterator[IssueWrite]:
+    """Yield the writes that are due, once all due steps have been taken except those in ``refusals``."""
+    goal = facts.task
+    if view.find_swoosh_comment(STATUS) or (view.issue.is_open and (goal or view.has_task_label)):
+        yield from update_status(view, _format_status(view, facts, refusals))
+    for each in brief_steering.decide_comment_reactions(view, facts):
+        yield from post_reply(view, each) if isinstance(each, IneffectiveComment) else ()
+    if not goal or view.counts_as_closed(goal):
+        return
+    for name, comment in brief_steering.list_accepted_answers(view, facts):
+        taken = f"**SWOOSH has given the comment of {escape_as_one_line(comment.by)} to `{name}` as the answer.**"
+        yield from post_once(view, f"answer {comment.id}", [taken])
+    if marker := _get_verdict_marker(facts, goal):
+        yield from post_once(view, marker, _format_verdict(facts, goal))
+    if marker := brief_steering.get_plan_marker(goal):
+        yield from post_once(view, marker, _format_plan(view, facts, goal))
+    for name, task in facts.work.items():
+        if marker := brief_steering.get_question_marker(task):
+            heading = f"**SWOOSH: there is a question about “{escape_as_one_line(to_short_line(task.title))}”.**"
+            several = f"If several questions are open, begin with `/swoosh answer {name}`."
+            yield from post_once(view, marker, (heading, *format_question(task), several))
 
-    ``problem`` says why the text is unusable, and ``no_tasks`` names the brief's checkboxes that are no tasks.
-    """
-    paragraphs = [*_format_answer(view, name, board)] if name else ["**SWOOSH: the council has no brief yet.**"]
-    if problem:
-        paragraphs.append(f"The council does not follow this issue as it is now: {escape_as_one_line(problem)}.")
-        paragraphs += [format_approval_instructions(view)] * view.is_author_outsider
+
+# --- the status comment -----------------------------------------------------------------------------------------------
+
+
+def _format_status(view: IssueView, facts: IssueFacts, refusals: Sequence[RefusedIssueStep]) -> Iterator[str]:
+    goal, board = facts.task, facts.board
+    yield from _format_headline(facts, goal) if goal else ["**SWOOSH: this issue is no brief yet.**"]
+    yield from _explain_issue_state(view, facts, goal) if goal else _explain_missing_brief(view, facts)
+    if is_brief_empty(view, facts):
+        yield "This issue has only a title. Edit it, and describe what you want."
+    for refusal in refusals[-1:]:
+        yield f"The council does not follow this issue as it is now: {escape_as_one_line(refusal.why)}."
+        yield from [format_approval_instructions(view)] * view.is_author_outsider
+    if not goal:
+        return
     if contains_secret(f"{view.issue.title}\n{view.issue.text}"):
-        paragraphs.append("This issue seems to contain a secret, which the agents do not get.")
-    if name:
-        paragraphs += _format_work(name, board, project)
-    paragraphs += _format_list(no_tasks, "### Checkboxes that are no tasks")
+        yield "This issue seems to contain a secret, which the agents do not get."
+    for need in obstacles.list_issue_obstacles(facts):
+        yield from obstacles.format_obstacle(facts, need)
+    yield from _warn_of_missing_rules(facts)
+    status = derive_brief_status(facts.name, board)
+    yield from _format_list([*_describe_criteria(status.criteria)], "### Criteria")
+    yield from _format_list(status.unquoted, UNQUOTED_HEADING)
+    yield from _format_tasks(facts)
+    yield from _format_list(facts.other_checkboxes, "### Checkboxes that are no tasks")
     if board.council:
-        paragraphs += _format_council(board.council, project)
-    paragraphs += (
-        "Edit this issue to change the brief, or close it to start no further work. Comments here reach no agent.",
-        f"<sub>Project `{project}` · this comment is kept up to date</sub>",
-    )
-    return add_comment_marker(STATUS, "\n\n".join(paragraphs))
+        yield from _format_council(board.council, facts.project.name)
+    yield "Edit this issue to change the brief, or close it to start no further work."
+    yield format_footer(facts, f"Brief `{facts.name}`", task_wording.describe_unread_messages(goal))
 
 
-def _format_answer(view: IssueView, name: str, board: BoardSnapshot) -> Iterator[str]:
-    goal = board.tasks[name]
+def _format_headline(facts: IssueFacts, goal: BoardTask) -> Iterator[str]:
     if goal.is_checklist_brief:
-        finished = [board.tasks[each].is_finished for each in list_brief_work(name, board.tasks) if each != name]
+        finished = [task.is_finished for task in facts.work.values() if not task.goal]
         yield f"**SWOOSH: {sum(finished)} of {format_count_with_noun(len(finished), 'task')} finished.**"
         yield "The checkboxes of this issue are read as tasks, so it is not planned or verified."
     else:
-        status = derive_brief_status(name, board)
+        status = derive_brief_status(facts.name, facts.board)
         yield f"**SWOOSH: {status.headline}.** {escape_as_one_line(' '.join(status.notes))}"
+
+
+def _explain_missing_brief(view: IssueView, facts: IssueFacts) -> Iterator[str]:
+    if view.counts_as_closed(None) or not view.is_text_approved:
+        yield explain_why_issue_is_not_taken(view)
+    elif not facts.board.council:
+        yield (
+            "A brief needs a council, and this repository has none. Start `swoosh up` or `swoosh join` again with "
+            "`--council`, and this issue is planned. To have it done as one task, replace its label with `swoosh`."
+        )
+    elif facts.board.council.is_held:
+        yield f"It is taken once the project goes on. `swoosh explain --project {facts.project.name}` says more."
+
+
+def _explain_issue_state(view: IssueView, facts: IssueFacts, goal: BoardTask) -> Iterator[str]:
+    for last in (goal.past_verdicts or ())[-1:]:
+        forge, _, login = last.by.partition(":")
+        if forge in tuple(ForgeKind) and last.commit == goal.evidence:
+            did = "accepted the plan" if last.verdict == APPROVE else "asked for another plan"
+            yield f"{escape_as_one_line(login)} has {did}."
     if view.counts_as_closed(goal):
         yield "This issue was closed, so no further work starts until a collaborator reopens it."
-    if (edit := classify_edit(view, name, board.tasks)) is BriefEdit.UNAPPROVED:
+    if (edit := classify_edit(view, facts.name, facts.board.tasks)) is BriefEdit.UNAPPROVED:
         yield f"This issue was edited, and the council keeps the earlier text. {format_approval_instructions(view)}"
     elif edit is BriefEdit.AFTER_CHECKLIST:
         yield "This issue was edited. The new text becomes a new brief when the tasks below are finished."
 
 
-def _format_work(name: str, board: BoardSnapshot, project: str) -> Iterator[str]:
-    goal, work = board.tasks[name], list_brief_work(name, board.tasks)
-    review = f"run `swoosh review --project {project} --key operator.pem` in a clone of the repository"
-    if stuck := [each for each in work if board.tasks[each].state == TaskState.STUCK]:
-        yield f"To go on with {format_name_list(stuck)}, {review}."
-        if (wait := board.tasks[stuck[0]].wait) and wait.outcome == "question":
-            yield format_safe_block_quote(wait.reason)
-    if plan := describe_proposed_brief_plan(goal):
-        yield f"### Plan for revision {plan.revision}"
-        yield f"To accept it or request changes, {review}."
-        yield from _format_list([f"`{each.id}`: {to_short_line(each.title)}" for each in get_pending_proposal(goal)])
-        yield from _format_list(plan.notes, "Before you accept it:")
-    status = derive_brief_status(name, board)
-    criteria = status.criteria
-    if plan:
-        judged = {(each.id, each.text): each for each in criteria if each.verdict}
-        criteria = tuple(judged.get((each.id, each.text), each) for each in plan.criteria)
-    yield from _format_list([*_describe_criteria(criteria)], "### Criteria")
-    yield from _format_list((plan or status).unquoted, UNQUOTED_HEADING)
-    yield from _format_list([_describe_task(each, board) for each in work if not board.tasks[each].goal], "### Tasks")
+def _warn_of_missing_rules(facts: IssueFacts) -> Iterator[str]:
+    rules, project = facts.board.rules, facts.project
+    if not rules.check:
+        yield "**This project has no check, so its pull requests are untested.**"
+    if project.first_text is None or (rules.check and rules.day_budget):
+        return
+    if not rules.day_budget:
+        yield f"**It has no daily budget.** Set one with `swoosh budget --day 20usd --project {project.name}`."
+    yield (
+        "A brief from a webhook gets a project of its own, without the rules of earlier ones. To keep them for all "
+        f"briefs, set up a runner with `swoosh invite NAME --repository URL`, and use the label `{BOARD_BRIEF_LABEL}`."
+    )
+
+
+def _format_tasks(facts: IssueFacts) -> Iterator[str]:
+    lines = [_describe_task(name, facts.board) for name, task in facts.work.items() if not task.goal]
+    return _format_list(lines, "### Tasks")
+
+
+# --- a plan and a verdict ---------------------------------------------------------------------------------------------
+
+
+def _format_plan(view: IssueView, facts: IssueFacts, goal: BoardTask) -> Iterator[str]:
+    plan, tasks, page = describe_proposed_brief_plan(goal), get_pending_proposal(goal), facts.project.page_advice
+    assert plan, "it has a marker"
+    yield f"**SWOOSH: the plan for revision {plan.revision} of this brief waits for you.**"
+    yield from _format_list([*_describe_proposed_tasks(tasks)], "### Tasks", _PLAN_LIST_CHARS_MAX)
+    yield from _format_list([*_describe_criteria(plan.criteria)], "### Criteria", _PLAN_LIST_CHARS_MAX)
+    yield from _format_list(plan.unquoted, UNQUOTED_HEADING)
+    yield from _format_list(plan.notes, "Before you accept it:")
+    yield from _warn_of_missing_rules(facts)
+    if not facts.project.may_judge:
+        yield f"Accept it or request changes {page}."
+        return
+    yield f"Comment `/swoosh accept`, or `/swoosh change` and what should change. {WRITE_ACCESS_NOTICE}"
+    if any(each.acceptance for each in tasks):
+        yield "The plan proposes acceptance commands, which are not run if you accept it here."
+    own = escape_as_one_line(format_name_list(brief_steering.list_own_accounts(view, facts)))
+    yield f"SWOOSH has the token of {own}, who can therefore accept it only {page}."
+
+
+def _describe_proposed_tasks(tasks: Sequence[ProposedTask]) -> Iterator[str]:
+    for each in tasks:
+        after = f" (after {', '.join(each.after)})" if each.after else ""
+        line = f"`{each.id}`: **{to_short_line(each.title)}**{after} {each.text}"
+        yield to_short_line(line, _PLAN_LIST_CHARS_MAX // len(tasks) - 10)
+
+
+def _get_verdict_marker(facts: IssueFacts, goal: BoardTask) -> str | None:
+    """Return the marker for the brief's latest verification, or for its end without one. Return None before both."""
+    brief = briefs.get_brief(goal)
+    if brief.verification:
+        verifier = facts.work.get(brief.verification_task or "")
+        runs = [each.number for each in (verifier and verifier.attempts) or () if each.outcome == "submitted"]
+        return f"verdict {goal.number}.{runs[-1]}" if runs else None
+    has_ended = goal.state == TaskState.ACCEPTED and all(each.is_finished for each in facts.work.values())
+    is_whole = facts.is_checklist_complete or not brief.is_checklist
+    return f"verdict {goal.number} on {brief.revision}" if has_ended and is_whole else None
+
+
+def _format_verdict(facts: IssueFacts, goal: BoardTask) -> Iterator[str]:
+    yield from _format_headline(facts, goal)
+    status = derive_brief_status(facts.name, facts.board)
+    yield from _format_list([*_describe_criteria(status.criteria)], "### Criteria", _PLAN_LIST_CHARS_MAX)
+    yield from _format_tasks(facts)
+    if status.commit and facts.project.may_judge:
+        yield "If a criterion is not met after all, comment `/swoosh unmet`, its id and what you have seen."
+    elif status.commit:
+        yield f"If a criterion is not met after all, say so {facts.project.page_advice}."
+    if all(each.is_finished for each in facts.work.values()):
+        yield "Close this issue if you have what you asked for."
 
 
 def _describe_criteria(criteria: Iterable[CriterionStatus]) -> Iterator[str]:
@@ -102,7 +216,7 @@ def _describe_criteria(criteria: Iterable[CriterionStatus]) -> Iterator[str]:
         verdict = f"**{each.verdict.replace('_', ' ')}**: " if each.verdict else ""
         tasks = f" ({', '.join(each.tasks)})" if each.tasks else ""
         basis = f" ({each.basis_label})" if each.basis_label else ""
-        yield f"{verdict}{each.text}{tasks} — {each.evidence or f'“{each.quote}”'}" + basis
+        yield f"`{each.id}`: {verdict}{each.text}{tasks} — {each.evidence or f'“{each.quote}”'}" + basis
 
 
 def _describe_task(name: str, board: BoardSnapshot) -> str:
@@ -118,11 +232,11 @@ def _format_council(council: BoardCouncil, project: str) -> Iterator[str]:
         yield f"The council cannot work now. `swoosh explain --project {project}` says what it waits for."
 
 
-def _format_list(items: Sequence[str], heading: str | None = None) -> Iterator[str]:
+def _format_list(items: Sequence[str], heading: str, chars_max: int = _LIST_CHARS_MAX) -> Iterator[str]:
     """Yield the paragraphs of a list of untrusted texts, or none if it is empty."""
     lines = [f"- {escape_as_one_line(each)}" for each in items]
-    shown = sum(size <= _LIST_CHARS_MAX for size in accumulate(map(len, lines)))
+    shown = sum(size <= chars_max for size in accumulate(map(len, lines)))
     if lines[shown:]:
         lines[shown:] = [f"- and {len(lines) - shown:,} more, which the project's page shows"]
     if lines:
-        yield from filter(None, (heading, "\n".join(lines)))
+        yield from (heading, "\n".join(lines))

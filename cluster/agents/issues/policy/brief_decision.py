@@ -7,13 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from enum import Enum, auto
-from graphlib import TopologicalSorter
 
-from cluster.agents.councils.policy.briefs import has_text_of
+from cluster.agents.councils.policy.briefs import has_text_of, list_brief_work
 from cluster.agents.forges.policy.handled_events import build_undated_event_entry
-from cluster.agents.issues.policy.decision import ISSUE_GONE_REASON, SteerTask
+from cluster.agents.issues.policy.decision import ISSUE_GONE_REASON
+from cluster.agents.issues.policy.facts import IssueFacts
 from cluster.agents.issues.policy.issue_tasks import CLOSED, REOPENED
 from cluster.agents.issues.policy.issue_view import IssueView
+from cluster.agents.issues.policy.steps import AddBrief, CompleteChecklist, IssueStep, ReviseBrief, SteerTask
 from cluster.agents.policy.plans.goals import NewGoal
 from cluster.agents.policy.text import get_secret_scanner
 from swoosh import briefs
@@ -37,18 +38,33 @@ def read_brief_text(view: IssueView) -> str:
     return get_secret_scanner().redact_text(f"{view.issue.title}\n\n{view.issue.text}".strip())
 
 
-def list_brief_work(name: str, tasks: Mapping[str, BoardTask]) -> list[str]:
-    """List the brief ``name``, its tasks, its verification and agents' follow-ups, each after its dependencies."""
-    goal = tasks[name]
+def decide_brief_steps(facts: IssueFacts) -> Iterator[IssueStep]:
+    """Yield the steps that keep the board in step with the issue's text, and with whether it is open."""
+    view, goal, council = facts.view, facts.task, facts.board.council
+    if goal:
+        yield from _decide_close_and_reopen_steps(view, goal, facts.work)
+    if not view or not council or council.is_held or view.counts_as_closed(goal):
+        return
+    if goal and goal.is_checklist_brief and not facts.is_checklist_complete:
+        yield CompleteChecklist(facts.name)
+    if is_brief_empty(view, facts):
+        return
+    text, source, outside = read_brief_text(view), view.issue.url, view.is_author_outsider
+    if not goal:
+        if view.is_text_approved:
+            yield AddBrief(text, source, outside)
+        elif facts.project.first_text is not None:  # a webhook does not prove who has written it
+            yield AddBrief(facts.project.first_text, source, outside=True)
+    elif outside or not facts.is_being_edited:
+        if (edit := classify_edit(view, facts.name, facts.board.tasks)) is BriefEdit.REVISION:
+            yield ReviseBrief(text, outside)
+        elif edit is BriefEdit.NEW_BRIEF:
+            yield AddBrief(text, source, outside)
 
-    def belongs(task: BoardTask) -> bool:
-        if task.part_of or task.goal:
-            return task.part_of == name
-        return task.number > goal.number and bool(goal.is_checklist_brief or task.added_by)
 
-    own = sorted((each for each in tasks if each == name or belongs(tasks[each])), key=lambda each: tasks[each].number)
-    graph = {each: tasks[each].after for each in own}
-    return [each for each in TopologicalSorter(graph).static_order() if each in graph]
+def is_brief_empty(view: IssueView, facts: IssueFacts) -> bool:
+    """Return whether the issue has only a title. That is enough for a webhook's project."""
+    return facts.project.first_text is None and not view.issue.text.strip()
 
 
 def classify_edit(view: IssueView, name: str, tasks: Mapping[str, BoardTask]) -> BriefEdit:
@@ -72,25 +88,24 @@ def _has_text(goal: BoardTask, text: str) -> bool:
     return has_text_of(goal, written)
 
 
-def decide_close_and_reopen_steps(
-    view: IssueView | None, name: str, tasks: Mapping[str, BoardTask]
-) -> Iterator[tuple[str, SteerTask]]:
+def _decide_close_and_reopen_steps(
+    view: IssueView | None, goal: BoardTask, work: Mapping[str, BoardTask]
+) -> Iterator[SteerTask]:
     """Yield the tasks to drop because the issue is closed or gone, or to retry because it is open again.
 
     Planning and verification stop, and other work that has begun goes on. The order lets no task begin because its
     dependency is dropped. Each closing drops a task only once, so a person can retry it on the board.
     """
-    work = [(each, tasks[each]) for each in list_brief_work(name, tasks)]
-    if view and not view.counts_as_closed(tasks[name]):
-        for each, task in work:
+    if view and not view.counts_as_closed(goal):
+        for each, task in work.items():
             if task.state == TaskState.DROPPED and task.note in (CLOSED, ISSUE_GONE_REASON):
                 events = build_undated_event_entry(task, f"reopened-{task.since_ms}")
                 by = view.reopen_event.by if view.reopen_event else None
-                yield each, SteerTask(SteeringAction.RETRY, events, by, REOPENED)
+                yield SteerTask(SteeringAction.RETRY, events, by, REOPENED, each)
         return
     closing, reason = (view.last_close_event, CLOSED) if view else (None, ISSUE_GONE_REASON)
-    for each, task in reversed(work):
+    for each, task in reversed(list(work.items())):
         events = build_undated_event_entry(task, f"closed-{closing.id}" if closing else "closed")
         is_new = not all(task.has_handled(*event) for event in events.items())
         if is_new and not task.is_finished and (task.goal or briefs.is_unbegun(task)):
-            yield each, SteerTask(SteeringAction.DROP, events, closing.by if closing else None, reason)
+            yield SteerTask(SteeringAction.DROP, events, closing.by if closing else None, reason, each)

@@ -8,7 +8,7 @@ the first step that the cluster has not refused, reads the board, and asks for t
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from difflib import get_close_matches
 
 from cluster.agents.forges.policy.comments import parse_comment_command, parse_comment_marker
 from cluster.agents.forges.policy.handled_events import build_undated_event_entry
@@ -27,7 +27,9 @@ from cluster.agents.issues.policy.issue_tasks import (
     is_task_label_removed,
     read_latest_issue_note,
 )
-from cluster.agents.issues.policy.issue_view import IssueView
+from cluster.agents.issues.policy.issue_view import STATUS, IssueView
+from cluster.agents.issues.policy.steps import AddIssueTask, EditTask, IssueStep, SteerTask
+from cluster.agents.issues.policy.writes import IneffectiveComment
 from cluster.agents.policy.attempts.choices import find_matching_choice
 from cluster.agents.policy.status.task_status import (
     AgentAwaitingAnswer,
@@ -36,7 +38,7 @@ from cluster.agents.policy.status.task_status import (
 )
 from cluster.agents.policy.text import sanitize_text
 from swoosh import limits
-from swoosh.state import BoardTask, RequestKind, SteeringAction, TaskRules, TaskState
+from swoosh.state import BoardTask, RequestKind, SteeringAction, TaskRules, TaskState, WaitCause
 
 ISSUE_GONE_REASON = "its issue was deleted or moved"
 COMMENT_BACKLOG_MAX = 10
@@ -44,43 +46,8 @@ COMMENT_BACKLOG_MAX = 10
 
 Only the newest comments are passed on.
 """
-_EVENTS_PER_STEP_MAX = limits.FORGE_EVENTS_KEPT // 2
+EVENTS_PER_STEP_MAX = limits.FORGE_EVENTS_KEPT // 2
 _TRUNCATION_NOTICE = "\n[The rest of this comment is too long to be passed on.]"
-
-
-@dataclass(frozen=True, slots=True)
-class AddIssueTask:
-    """Adds the issue to the board as a task."""
-
-    title: str
-    text: str
-    source: str
-    outside: bool
-
-
-@dataclass(frozen=True, slots=True)
-class EditTask:
-    """Replaces the task's title and text with the issue's current title and text."""
-
-    title: str
-    text: str
-    outside: bool
-
-
-@dataclass(frozen=True, slots=True)
-class SteerTask:
-    """Carries out the action that the forge user ``by`` requests in the forge ``events``.
-
-    If the step only records the events as handled, ``by`` may be None.
-    """
-
-    action: SteeringAction
-    events: Mapping[str, int]
-    by: str | None = None
-    text: str = ""
-
-
-IssueStep = AddIssueTask | EditTask | SteerTask
 
 
 def decide_issue_steps(
@@ -121,7 +88,7 @@ def needs_pull_merge_status(view: IssueView | None, task: BoardTask) -> bool:
 
 def explain_text_too_long(step: IssueStep) -> str | None:
     """Explain why the title or text of a step is too long for the board. Return None if both fit."""
-    if isinstance(step, SteerTask):
+    if not isinstance(step, AddIssueTask | EditTask):
         return None
     parts = ("title", step.title, limits.TEXT_CHARS_MAX), ("text", step.text, limits.BRIEF_CHARS_MAX)
     for what, text, most in parts:
@@ -284,15 +251,36 @@ def _decide_comment_steps(view: IssueView, task: BoardTask) -> Iterator[IssueSte
     on if the task is retried.
     """
     new = [each for each in view.comments_by_writers if not task.has_handled(each.id, each.at_ms)]
+    if replied := [each for each in new if view.has_reply_to(each)][:EVENTS_PER_STEP_MAX]:
+        yield SteerTask(SteeringAction.NOTHING, {each.id: each.at_ms for each in replied})
+    ineffective = [each.comment for each in list_ineffective_commands(view, task)]
+    new = [each for each in new if each not in (*replied, *ineffective)]
     if task.is_finished:
         for comment in new:
             command = parse_comment_command(comment)
             if command and command.is_retry and view.issue.is_open and comment.at_ms > task.since_ms:
                 yield _convert_comment_to_step(view, task, comment)
-    elif skipped := new[:-COMMENT_BACKLOG_MAX][:_EVENTS_PER_STEP_MAX]:
+    elif skipped := new[:-COMMENT_BACKLOG_MAX][:EVENTS_PER_STEP_MAX]:
         yield SteerTask(SteeringAction.NOTHING, {each.id: each.at_ms for each in skipped})
     else:
         yield from (_convert_comment_to_step(view, task, comment) for comment in new)
+
+
+def list_ineffective_commands(view: IssueView, task: BoardTask) -> Iterator[IneffectiveComment]:
+    """Yield the new commands that can do nothing for the task, and that are no message for its agent either."""
+    for comment in () if task.removed else view.comments_by_writers:
+        command = parse_comment_command(comment)
+        if not command or task.has_handled(comment.id, comment.at_ms) or not view.is_posted_after(comment, STATUS):
+            continue
+        if not command.is_retry:
+            if not command.text or get_close_matches(command.text.lower(), ("retry", "accept"), cutoff=0.75):
+                yield IneffectiveComment(comment, "This issue is a task, whose only command is `/swoosh retry`.")
+        elif task.is_finished and not view.issue.is_open:
+            yield IneffectiveComment(comment, "This issue is closed. Reopen it to have an agent work on it again.")
+        elif task.state == TaskState.STUCK and task.wait and task.wait.outcome == WaitCause.BUDGET:
+            yield IneffectiveComment(comment, "The task has spent its budget, which only an operator's key can renew.")
+        elif not (command.text or task.is_finished or task.state == TaskState.STUCK):
+            yield IneffectiveComment(comment, "The task is not stuck.")
 
 
 def _convert_comment_to_step(view: IssueView, task: BoardTask, comment: ForgeComment) -> SteerTask:
@@ -301,18 +289,17 @@ def _convert_comment_to_step(view: IssueView, task: BoardTask, comment: ForgeCom
     if command and command.is_retry:
         if task.state == TaskState.STUCK or task.is_finished:
             return SteerTask(SteeringAction.RETRY, events, comment.by, text)
-    elif text and _is_posted_after_question(view, task, comment) and _is_valid_answer(task, text):
+    elif text and _is_posted_after_question(view, task, comment) and is_valid_answer(task, text):
         return SteerTask(SteeringAction.ANSWER, events, comment.by, text)
     return SteerTask(SteeringAction.MESSAGE if text else SteeringAction.NOTHING, events, comment.by, text)
 
 
 def _is_posted_after_question(view: IssueView, task: BoardTask, comment: ForgeComment) -> bool:
-    marker, comments = get_question_marker(task), view.conversation.comments
-    question = view.find_swoosh_comment(marker) if marker else None
-    return question is not None and comments.index(question) < comments.index(comment)
+    marker = get_question_marker(task)
+    return marker is not None and view.is_posted_after(comment, marker)
 
 
-def _is_valid_answer(task: BoardTask, text: str) -> bool:
+def is_valid_answer(task: BoardTask, text: str) -> bool:
     """Return whether ``text`` can answer the agent's question.
 
     If the agent offers choices, the text must name one of those choices.

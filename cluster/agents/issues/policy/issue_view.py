@@ -6,22 +6,35 @@ rights.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
+from functools import cached_property
 
 from cluster.agents.forges.policy.comments import parse_comment_marker
-from cluster.agents.forges.policy.items import ForgeComment, ForgeConversation, ForgeEvent, ForgeEventKind, ForgeIssue
+from cluster.agents.forges.policy.items import (
+    BOARD_BRIEF_LABEL,
+    ForgeComment,
+    ForgeConversation,
+    ForgeEvent,
+    ForgeEventKind,
+    ForgeIssue,
+)
 from cluster.agents.issues.policy.issue_tasks import hash_title_and_text
 from swoosh.state import BoardTask
 
+STATUS = "status"
+"""Is the hidden marker that identifies SWOOSH's status comment on an issue."""
+_OWNER_PATTERN = re.compile(r"^<sub>Project `([\w.-]+)`", re.MULTILINE)
 
-@dataclass(frozen=True, slots=True)
+
+@dataclass(frozen=True)
 class IssueView:
     """Holds an issue and its conversation.
 
     The issue must have been read after the conversation, and before the other fields.
 
     Attributes:
-        label: This label, in lower case, turns issues into tasks.
+        label: This label, in lower case, makes this issue a task or a brief.
         user: The helper has this user's token.
         writers: Lists the issue's author and commenters who have rights in the repository.
         is_unedited: The forge has shown that the title and text have not changed since the ``trusted_label_event``.
@@ -38,6 +51,18 @@ class IssueView:
     def has_task_label(self) -> bool:
         """Return whether the issue has the label that turns issues into tasks, regardless of who added that label."""
         return self.label in self.issue.labels
+
+    @property
+    def is_read_as_brief(self) -> bool:
+        """Return whether ``label`` is that of a brief on the repository's board."""
+        return self.label == BOARD_BRIEF_LABEL
+
+    @property
+    def owner(self) -> str | None:
+        """Return the project that has taken the issue, as the status comment names it."""
+        status = self.find_swoosh_comment(STATUS)
+        found = _OWNER_PATTERN.search(status.text) if status else None
+        return found[1] if found else None
 
     @property
     def is_author_outsider(self) -> bool:
@@ -138,7 +163,7 @@ class IssueView:
 
     # --- comments -----------------------------------------------------------------------------------------------------
 
-    @property
+    @cached_property
     def comments_by_writers(self) -> list[ForgeComment]:
         """Return the comments that may steer the agent, oldest first.
 
@@ -150,7 +175,7 @@ class IssueView:
             if each.by in self.writers and parse_comment_marker(each) is None
         ]
 
-    @property
+    @cached_property
     def swoosh_comments(self) -> list[ForgeComment]:
         """Return SWOOSH's own comments, oldest first.
 
@@ -165,3 +190,12 @@ class IssueView:
         If two helpers have each posted such a comment, return the older comment.
         """
         return next((each for each in self.swoosh_comments if parse_comment_marker(each) == marker), None)
+
+    def is_posted_after(self, comment: ForgeComment, marker: str) -> bool:
+        """Return whether the issue had SWOOSH's comment with this ``marker`` when ``comment`` was posted."""
+        shown, comments = self.find_swoosh_comment(marker), self.conversation.comments
+        return shown is not None and comments.index(shown) < comments.index(comment)
+
+    def has_reply_to(self, comment: ForgeComment) -> bool:
+        """Return whether SWOOSH has replied that ``comment`` has no effect."""
+        return self.find_swoosh_comment(f"reply {comment.id}") is not None

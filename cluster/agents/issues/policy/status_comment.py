@@ -1,23 +1,29 @@
-"""Decides what SWOOSH writes on an issue: one status comment, and a comment for each question of an agent and for its
-answer.
+"""Decides what SWOOSH writes on the issue of a task: its status, an agent's questions, and replies.
 
-The status comment is edited in place, which notifies nobody. So a question gets its own comment, which does notify
-people. The text depends only on the board and the issue, and has no times, usage or activity. So all helpers write the
-same text, and write only when something has changed.
+The text depends only on the board and the issue, and has no times, usage or activity. So all helpers write the same
+text, and write only when something has changed.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from cluster.agents.forges.policy.comments import add_comment_marker
-from cluster.agents.forges.policy.items import ForgeComment
-from cluster.agents.issues.policy import decision
+from cluster.agents.forges.policy.items import BOARD_BRIEF_LABEL, ForgeComment
+from cluster.agents.issues.policy import decision, obstacles
+from cluster.agents.issues.policy.facts import IssueFacts, RefusedIssueStep
 from cluster.agents.issues.policy.issue_tasks import can_change_task_text, is_merged_at_forge
-from cluster.agents.issues.policy.issue_view import IssueView
-from cluster.agents.policy.inert_text import format_safe_block_quote, sanitize_forge_markdown
+from cluster.agents.issues.policy.issue_view import STATUS, IssueView
+from cluster.agents.issues.policy.steps import AddIssueTask, EditTask, SteerTask
+from cluster.agents.issues.policy.writes import (
+    CloseIssue,
+    IssueWrite,
+    PostIssueComment,
+    escape_as_one_line,
+    post_once,
+    post_reply,
+    update_status,
+)
+from cluster.agents.policy.inert_text import format_safe_block_quote
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.status.task_status import (
     AgentAwaitingAnswer,
@@ -43,96 +49,38 @@ from cluster.agents.policy.status.task_status import (
     is_waiting_for_person,
 )
 from cluster.agents.policy.tasks.dropping import format_dropped_dependency_warning
-from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line, to_short_line
+from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_short_line
 from swoosh.state import BoardTask, TaskState, WaitCause
 
-if TYPE_CHECKING:
-    from swoosh.client.tasks import BoardSnapshot
-
-STATUS = "status"
-"""Is the hidden marker that identifies SWOOSH's status comment on an issue."""
 _QUOTED_ANSWER_CHARS_MAX = 600
-_WRITE_ACCESS_NOTICE = "Only comments by people with write access count."
+WRITE_ACCESS_NOTICE = "Only comments by people with write access count."
 
 
-@dataclass(frozen=True, slots=True)
-class RefusedIssueStep:
-    """Holds a step that the cluster does not accept, and the reason."""
-
-    step: decision.IssueStep
-    why: str
-
-
-@dataclass(frozen=True, slots=True)
-class PostIssueComment:
-    """Posts a new comment on an issue. It contains an agent's question, or the text that was taken as the answer."""
-
-    text: str
-    marker: str
-
-
-@dataclass(frozen=True, slots=True)
-class WriteStatusComment:
-    """Replaces the text of the issue's status ``comment`` with ``text``, or posts a new status comment if
-    ``comment`` is None.
-    """
-
-    text: str
-    comment: ForgeComment | None
-
-
-@dataclass(frozen=True, slots=True)
-class CloseIssue:
-    """Closes an issue that the merge of its pull request has left open."""
-
-
-IssueWrite = PostIssueComment | WriteStatusComment | CloseIssue
-
-
-def decide_issue_writes(
-    view: IssueView, name: str, board: BoardSnapshot, refusals: Sequence[RefusedIssueStep] = ()
+def decide_task_writes(
+    view: IssueView, facts: IssueFacts, refusals: Sequence[RefusedIssueStep]
 ) -> Iterator[IssueWrite]:
-    """Yield the comments and other writes that are due on an issue.
-
-    Assume that all due steps for the issue have been taken on the board, except those in ``refusals``.
-    """
-    task, shown = board.tasks.get(name), view.find_swoosh_comment(STATUS)
-    if task and (marker := decision.get_question_marker(task)) and not view.find_swoosh_comment(marker):
-        paragraphs = ("**SWOOSH: the agent has a question.**", *_format_question(task))
-        yield PostIssueComment(add_comment_marker(marker, "\n\n".join(paragraphs)), marker)
-    if (
-        task
-        and (answer := decision.find_accepted_answer(view, task))
-        and not view.find_swoosh_comment(taken := f"answer {answer[0].id}")
-    ):
-        yield PostIssueComment(add_comment_marker(taken, _format_answer_confirmation(*answer)), taken)
+    """Yield the writes that are due, once all due steps have been taken except those in ``refusals``."""
+    task = facts.task
+    if task and (marker := decision.get_question_marker(task)):
+        yield from post_once(view, marker, ("**SWOOSH: the agent has a question.**", *format_question(task)))
+    if task and (answer := decision.find_accepted_answer(view, task)):
+        yield from post_once(view, f"answer {answer[0].id}", [_format_answer_confirmation(*answer)])
+    for each in decision.list_ineffective_commands(view, task) if task else ():
+        yield from post_reply(view, each)
     is_removed = task and task.removed  # it cannot record which helper posts a new comment
-    if shown or (view.issue.is_open and (task or view.has_task_label) and not is_removed):
-        text = add_comment_marker(STATUS, "\n\n".join(_format_status_paragraphs(view, name, board, refusals)))
-        if shown is None or shown.text.split() != text.split():  # forges change line ends
-            yield WriteStatusComment(text, shown)
+    if view.find_swoosh_comment(STATUS) or (view.issue.is_open and (task or view.has_task_label) and not is_removed):
+        yield from update_status(view, _format_status_paragraphs(view, facts, refusals))
     if task and view.issue.is_open and is_merged_at_forge(task) and not decision.is_issue_sync_finished(task):
         yield CloseIssue()
 
 
-def get_new_comment_marker(write: IssueWrite) -> str | None:
-    """Return the marker of the new comment that ``write`` would post.
-
-    Return None if the write posts no new comment, and so can be repeated without harm.
-    """
-    if isinstance(write, PostIssueComment):
-        return write.marker
-    return STATUS if isinstance(write, WriteStatusComment) and write.comment is None else None
-
-
 def _format_status_paragraphs(
-    view: IssueView, name: str, board: BoardSnapshot, refusals: Sequence[RefusedIssueStep]
+    view: IssueView, facts: IssueFacts, refusals: Sequence[RefusedIssueStep]
 ) -> Iterator[str]:
-    """Yield the paragraphs of the status comment."""
-    task = board.tasks.get(name)
+    name, task, board = facts.name, facts.task, facts.board
     if task is None:
         yield "**SWOOSH: this issue is not a task.**"
-        yield from map(_format_refusal, refusals) if refusals else [_explain_why_issue_is_no_task(view)]
+        yield from map(_format_refusal, refusals) if refusals else [explain_why_issue_is_not_taken(view)]
         return
     status = derive_task_status(name, board)
     if isinstance(status, RemovedAfterRetention):
@@ -141,7 +89,7 @@ def _format_status_paragraphs(
         return
     yield f"**SWOOSH: {format_status_headline(task, status)}.**"
     if decision.get_question_marker(task):
-        yield from _format_question(task)
+        yield from format_question(task)
     elif detail := _format_status_detail(status):
         yield format_safe_block_quote(detail)
     if task.state == TaskState.DROPPED:
@@ -155,12 +103,21 @@ def _format_status_paragraphs(
     if decision.is_kept_for_open_pull_request(view, task):
         yield "Its author has closed this issue. The pull request stays open: merge it, or close it to drop the task."
     yield from map(_format_refusal, refusals)
-    if not task.is_finished and not any(isinstance(each.step, decision.EditTask) for each in refusals):
+    if not task.is_finished and not any(isinstance(each.step, EditTask) for each in refusals):
         yield from _explain_text_mismatch(view, task)
     if advice := _format_next_action_advice(view, name, task, status):
         yield advice
-    facts = (f"Task `{name}`", task_wording.describe_unread_messages(task), "this comment is kept up to date")
-    yield f"<sub>{' · '.join(filter(None, facts))}</sub>"
+    for need in obstacles.list_issue_obstacles(facts):
+        yield from obstacles.format_obstacle(facts, need) if need.subject else ()
+    if BOARD_BRIEF_LABEL in view.issue.labels:
+        yield f"This issue stays a task. For a brief, open a new issue with the label {BOARD_BRIEF_LABEL}."
+    yield format_footer(facts, f"Task `{name}`", task_wording.describe_unread_messages(task))
+
+
+def format_footer(facts: IssueFacts, *notes: str | None) -> str:
+    """Format the last line of a status comment, from which other projects read that the issue is taken."""
+    parts = (f"Project `{facts.project.name}`", *notes, "this comment is kept up to date")
+    return f"<sub>{' · '.join(filter(None, parts))}</sub>"
 
 
 def format_status_headline(task: BoardTask, found: TaskStatus) -> str:
@@ -207,7 +164,8 @@ def _format_status_detail(found: TaskStatus) -> str | None:
             return (why := task_wording.explain_wait_from_status(found)) and task_wording.capitalize_first_letter(why)
 
 
-def _format_question(task: BoardTask) -> Iterator[str]:
+def format_question(task: BoardTask) -> Iterator[str]:
+    """Yield the open question of a task, and how to answer it."""
     asked = derive_awaiting_input_status(task)
     assert isinstance(asked, EndedWithQuestion | AgentAwaitingAnswer)
     yield format_safe_block_quote(asked.question if isinstance(asked, EndedWithQuestion) else asked.request.text)
@@ -215,9 +173,9 @@ def _format_question(task: BoardTask) -> Iterator[str]:
         yield "\n".join(
             f"- {escape_as_one_line(each.id)}: {escape_as_one_line(each.label)}" for each in asked.request.choices
         )
-        yield f"Answer with a comment that has only one of these choices. {_WRITE_ACCESS_NOTICE}"
+        yield f"Answer with a comment that has only one of these choices. {WRITE_ACCESS_NOTICE}"
     else:
-        yield f"The next comment is taken as the answer. {_WRITE_ACCESS_NOTICE}"
+        yield f"The next comment is taken as the answer. {WRITE_ACCESS_NOTICE}"
 
 
 def _format_answer_confirmation(comment: ForgeComment, words: str) -> str:
@@ -248,7 +206,7 @@ def _format_next_action_advice(view: IssueView, name: str, task: BoardTask, foun
         case RetryLimitReached() | StuckUntilRetry():
             return (
                 "Comment `/swoosh retry`, with advice if you have any, or close the issue to drop the task. "
-                f"{_WRITE_ACCESS_NOTICE}"
+                f"{WRITE_ACCESS_NOTICE}"
             )
         case AwaitingForgeMerge():
             return (
@@ -258,10 +216,11 @@ def _format_next_action_advice(view: IssueView, name: str, task: BoardTask, foun
         case InReview() | ApprovedByCouncil() | QueuedForMerge() | MergeDelayed():
             return "Comments here reach an agent only if the work is sent back."
         case _:
-            return f"Comment to tell the agent something, or close the issue to drop the task. {_WRITE_ACCESS_NOTICE}"
+            return f"Comment to tell the agent something, or close the issue to drop the task. {WRITE_ACCESS_NOTICE}"
 
 
-def _explain_why_issue_is_no_task(view: IssueView) -> str:
+def explain_why_issue_is_not_taken(view: IssueView) -> str:
+    """Say why an issue is closed or unapproved, and what to do about it."""
     if not view.issue.is_open:
         return "It is closed."
     if not view.has_task_label:
@@ -273,6 +232,16 @@ def _explain_why_issue_is_no_task(view: IssueView) -> str:
     else:
         why = "Its author has no write access, and may have changed it since the label was put on."
     return f"{why} {format_approval_instructions(view)}"
+
+
+def explain_untaken_issue(view: IssueView) -> Iterator[PostIssueComment]:
+    """Yield a status comment for a labelled issue that has none. A project that takes the issue replaces its text."""
+    paragraphs = (
+        "**SWOOSH: no project has taken this issue.**",
+        f"Issues with the label `{view.label}` need a runner. If this repository has one, start it. Otherwise an admin "
+        "sets one up with `swoosh invite NAME --repository URL`. It then takes this issue by itself.",
+    )
+    yield from post_once(view, STATUS, paragraphs) if view.issue.is_open and view.has_task_label else ()
 
 
 def _explain_text_mismatch(view: IssueView, task: BoardTask) -> Iterator[str]:
@@ -295,12 +264,11 @@ def format_approval_instructions(view: IssueView) -> str:
 
 def _format_refusal(refusal: RefusedIssueStep) -> str:
     step, why = refusal.step, escape_as_one_line(refusal.why)
-    if isinstance(step, decision.SteerTask):
+    if isinstance(step, SteerTask):
         return f"Something that {escape_as_one_line(step.by or 'a person')} said or did here was not passed on: {why}."
-    again = ", and take the label off and put it on again" if step.outside else ""
+    again = (
+        ", and take the label off and put it on again"
+        if isinstance(step, AddIssueTask | EditTask) and step.outside
+        else ""
+    )
     return f"The board does not accept the text of this issue: {why}. Edit the issue{again}."
-
-
-def escape_as_one_line(text: str) -> str:
-    """Make an untrusted text safe as one line of a comment."""
-    return sanitize_forge_markdown(to_one_line(text))

@@ -1,0 +1,72 @@
+"""Decides all steps and writes that are due for an issue, be it a task or a brief.
+
+A project's key sees no other project. So the status comment names the project that has taken the issue, and every other
+project leaves the issue alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.agents.issues.policy import (
+    brief_comment,
+    brief_decision,
+    brief_steering,
+    decision,
+    obstacles,
+    status_comment,
+    writes,
+)
+from cluster.agents.issues.policy.facts import IssueFacts
+from cluster.agents.issues.policy.steps import IssueStep
+from cluster.agents.issues.policy.writes import IneffectiveComment, IssueWrite
+from cluster.agents.policy.tasks.source_issue import derive_issue_brief_id
+
+
+def find_next_step(facts: IssueFacts) -> IssueStep | None:
+    """Return the most urgent step that the cluster has not refused."""
+    return next((each for each in _list_due_steps(facts) if facts.find_refusal(each) is None), None)
+
+
+def _list_due_steps(facts: IssueFacts) -> Iterator[IssueStep]:
+    view = facts.view
+    if _find_other_owner(facts) or _has_removed_brief(facts):
+        return
+    if facts.is_brief:
+        yield from brief_decision.decide_brief_steps(facts)
+        reactions = brief_steering.decide_comment_reactions(view, facts) if view else ()
+        yield from (each for each in reactions if not isinstance(each, IneffectiveComment))
+    else:
+        yield from decision.decide_issue_steps(view, facts.task, facts.board.rules, is_pull_merged=facts.is_pull_merged)
+    if view:
+        yield from obstacles.decide_obstacle_end_steps(view, facts)
+
+
+def list_due_writes(facts: IssueFacts) -> Iterator[IssueWrite]:
+    """Yield the writes that are due once no step is."""
+    if (view := facts.view) is None or _has_removed_brief(facts):
+        return
+    if owner := _find_other_owner(facts):
+        paragraphs = (
+            f"**SWOOSH: this issue stays with the project `{owner}`, which took it first.**",
+            "If that project is no longer served, delete its first comment. Then take the label "
+            f"{writes.escape_as_one_line(view.label)} off, and put it on again.",
+        )
+        yield from writes.post_once(view, "taken", paragraphs) if view.issue.is_open and view.has_task_label else ()
+    else:
+        due = list(_list_due_steps(facts)) if facts.refusals else []
+        decide = brief_comment.decide_brief_writes if facts.is_brief else status_comment.decide_task_writes
+        yield from decide(view, facts, [each for each in facts.refusals if each.step in due])
+        yield from obstacles.announce_obstacles(view, facts)
+    yield from writes.delete_duplicates(view)
+
+
+def _has_removed_brief(facts: IssueFacts) -> bool:
+    """Return whether the retention period has ended the issue's brief. Its comments then stay as they are."""
+    first = facts.view and facts.board.tasks.get(derive_issue_brief_id(facts.view.issue.number))
+    return bool(first and first.removed and not facts.task)
+
+
+def _find_other_owner(facts: IssueFacts) -> str | None:
+    owner = facts.view.owner if facts.view and not facts.task else None
+    return None if owner == facts.project.name else owner

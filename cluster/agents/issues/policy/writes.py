@@ -1,0 +1,99 @@
+"""Defines what SWOOSH can write at an issue, and decides the writes that tasks and briefs have in common.
+
+The status comment is edited in place, which notifies nobody. So whatever needs a person gets a comment of its own. Each
+comment has a marker that names its event, and is due for as long as the issue has no comment with that marker.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from cluster.agents.forges.policy.comments import add_comment_marker
+from cluster.agents.forges.policy.items import ForgeComment
+from cluster.agents.issues.policy.issue_view import STATUS, IssueView
+from cluster.agents.policy.inert_text import format_safe_block_quote, sanitize_forge_markdown
+from cluster.agents.policy.text import to_one_line, to_short_line
+
+
+@dataclass(frozen=True, slots=True)
+class PostIssueComment:
+    """Posts a new comment on an issue."""
+
+    text: str
+    marker: str
+
+
+@dataclass(frozen=True, slots=True)
+class WriteStatusComment:
+    """Replaces the text of the issue's status ``comment``, or posts a new one if ``comment`` is None."""
+
+    text: str
+    comment: ForgeComment | None
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteDuplicateComment:
+    """Deletes a comment that repeats an earlier one."""
+
+    comment: ForgeComment
+
+
+@dataclass(frozen=True, slots=True)
+class CloseIssue:
+    """Closes an issue that the merge of its pull request has left open."""
+
+
+IssueWrite = PostIssueComment | WriteStatusComment | DeleteDuplicateComment | CloseIssue
+
+
+@dataclass(frozen=True, slots=True)
+class IneffectiveComment:
+    """Says ``why`` a member's ``comment`` has no effect, in sentences that are safe to post."""
+
+    comment: ForgeComment
+    why: str
+
+
+def get_new_comment_marker(write: IssueWrite) -> str | None:
+    """Return the marker of the comment that ``write`` would post, or None if it can be repeated without harm."""
+    if isinstance(write, PostIssueComment):
+        return write.marker
+    return STATUS if isinstance(write, WriteStatusComment) and write.comment is None else None
+
+
+def post_once(view: IssueView, marker: str, paragraphs: Iterable[str]) -> Iterator[PostIssueComment]:
+    """Yield the write of a new comment, unless the issue has one with this ``marker``."""
+    if not view.find_swoosh_comment(marker):
+        yield PostIssueComment(add_comment_marker(marker, "\n\n".join(paragraphs)), marker)
+
+
+def update_status(view: IssueView, paragraphs: Iterable[str]) -> Iterator[WriteStatusComment]:
+    """Yield the write of the status comment, unless it has these paragraphs."""
+    shown, text = view.find_swoosh_comment(STATUS), add_comment_marker(STATUS, "\n\n".join(paragraphs))
+    if shown is None or shown.text.split() != text.split():  # forges change line ends
+        yield WriteStatusComment(text, shown)
+
+
+def post_reply(view: IssueView, found: IneffectiveComment) -> Iterator[PostIssueComment]:
+    """Yield the reply to a comment that has no effect, unless it has one."""
+    comment = found.comment
+    heading = f"**SWOOSH: this comment of {escape_as_one_line(comment.by)} has no effect.**"
+    quoted = format_safe_block_quote(to_short_line(sanitize_forge_markdown(comment.text)))
+    return post_once(view, f"reply {comment.id}", (heading, quoted, found.why))
+
+
+def delete_duplicates(view: IssueView) -> Iterator[DeleteDuplicateComment]:
+    """Yield the deletion of each comment of this account that repeats an earlier one, word for word.
+
+    Claims prevent these, except on an issue without a task, or if a request takes effect long after its timeout.
+    """
+    first: dict[str, ForgeComment] = {}
+    for each in view.swoosh_comments:
+        if first.setdefault(each.text, each) is not each and each.by == view.user:
+            yield DeleteDuplicateComment(each)
+
+
+def escape_as_one_line(text: str) -> str:
+    """Make an untrusted text safe as one line of a comment."""
+    return sanitize_forge_markdown(to_one_line(text))

@@ -1,0 +1,50 @@
+"""Finds the project that has taken an issue, so that no webhook gives the issue to a second one."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from aiohttp import web
+
+from cluster.agents.forges.policy.items import BOARD_BRIEF_LABEL
+from cluster.agents.forges.webhooks import IssueEvent
+from cluster.agents.policy.tasks.source_issue import derive_issue_brief_id
+from cluster.http.request import NODE_APP_KEY
+from cluster.http.whoosh import issues, reading
+from cluster.providers import lenient
+from swoosh.state import as_project
+
+
+class IssueOwner(NamedTuple):
+    """Names the project that has an issue. ``is_polled`` says that it follows all issues of its repository."""
+
+    project: str
+    is_brief: bool
+    is_polled: bool
+
+    @property
+    def reason(self) -> str:
+        """This says why an event does nothing."""
+        return f"this issue stays a {'brief' if self.is_brief else 'task'} of the project {self.project}"
+
+
+async def find_issue_owner(request: web.Request, event: IssueEvent) -> IssueOwner | None:
+    """Return the open project that has the issue, or else the one whose next poll makes it a brief."""
+    machine, index = request.app[NODE_APP_KEY].machine, await reading.refresh_project_index(request)
+    where, next_owner = issues.list_repository_urls({"repository": event.repository}), None
+    path = lenient.get_first_text_field(event.repository, "full_name").lower()
+    for name in sorted({name for address in where for name in index.find_by_repository(address)}):
+        entry, outline = index.get_entry(name), machine.read_outline(name)
+        if entry.is_closed or outline is None or not event.number:
+            continue
+        regions = as_project(outline.regions)
+        tasks, delivery = regions.tasks.entries, regions.tasks.rules.delivery
+        is_polled = bool(delivery and not delivery.reopens and not entry.is_made_for_brief)
+        has_own_project = entry.is_made_for_brief and name == lenient.derive_issue_project_id(path, event.number)
+        if has_own_project or (is_polled and derive_issue_brief_id(event.number) in tasks):
+            return IssueOwner(name, is_brief=True, is_polled=is_polled)
+        if issues.derive_task_id_from_issue_number(regions, event.number, "", where) in tasks:
+            return IssueOwner(name, is_brief=False, is_polled=is_polled)
+        if is_polled and BOARD_BRIEF_LABEL in event.labels:
+            next_owner = IssueOwner(name, is_brief=True, is_polled=True)
+    return next_owner

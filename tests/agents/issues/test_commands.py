@@ -1,0 +1,39 @@
+"""A command counts only where its author has meant it, and a failed attempt at one is no plain text."""
+
+import pytest
+
+from cluster.agents.issues.policy.commands import CommandVerb, IssueCommand, MalformedCommand, parse_issue_command
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "/swoosh accept",
+        "\r\n /SWOOSH  Accept!\r\n\r\n",
+        "/swoosh\N{NO-BREAK SPACE}accept",
+        "/swoosh accept\n<!-- added by a tracker -->",
+        "> The plan.\r\n> Comment `/swoosh accept`\r\n\r\n/swoosh accept",
+    ],
+)
+def test_a_command_may_follow_a_quotation_and_have_invisible_additions(text):
+    assert parse_issue_command(text) == IssueCommand(CommandVerb.ACCEPT, "")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        *("> /swoosh accept", "> She wrote:\n/swoosh accept", "Should I write /swoosh accept?"),
+        *("`/swoosh accept`", "- `/swoosh accept`\n", "```\n/swoosh accept\n```", "    /swoosh accept"),
+        *("/swoosh", "/swoosh acept", "/swoosh accept?", "/swosh accept", "@swoosh accept", "swoosh accept"),
+    ],
+)
+def test_a_quoted_pasted_or_mistyped_command_is_malformed(text):
+    assert isinstance(parse_issue_command(text), MalformedCommand)
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["> Begin with `/swoosh answer a`\n\nUse CSV", "See .git/swoosh", "Please change it", "<!-- /swoosh accept -->"],
+)
+def test_other_comments_are_plain_text(text):
+    assert parse_issue_command(text) is None
