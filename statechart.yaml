@@ -60,7 +60,7 @@ gates:
     except: &pass_a_hold
       [POLICY_BLOCK_CONFIRMED, PROJECT_CLOSED, ENVIRONMENT_EFFECT_CONFIRMED, ENVIRONMENT_EFFECT_REVERT_REQUESTED,
        ENVIRONMENT_EFFECT_REVERTED, TASKS_REMOVED, TASK_STOPPED, AGENTS_PAUSED, TASK_HELD, TASK_ATTEMPT_RECORDED,
-       TASK_STEERED, BRIEF_CRITERION_UNMET, EXECUTION_PLAN_CHANGED]
+       TASK_STEERED, BRIEF_CRITERION_UNMET, EXECUTION_PLAN_CHANGED, RUNNERS_ENABLED, RUNNER_REPORTED]
     except_if: &may_pass_a_hold
       COUNCIL_ROLE_RELEASED: [operator_signs, agent_signs]
       COUNCIL_MEMBER_EJECTED: [operator_signs]
@@ -93,7 +93,7 @@ gates:
   - name: unlicensed
     closed_while: {lifecycle: [BOOT]}
     blocks: [ingestion, council, environment, execution, tasks]
-    except: [TASKS_REMOVED]
+    except: [TASKS_REMOVED, RUNNERS_ENABLED]
     code: NOT_LICENSED
 
 project:
@@ -119,7 +119,7 @@ project:
       creates: true
       from: [ABSENT]
       to: CREATED
-      by: [proposer:any, operator, node]
+      by: [proposer:any, operator, node, admin]
       inputs: DescribedProject
       effect: create_project
       why: Creates a project, with its brief (what it is for), its repository and the roles that it needs.
@@ -1045,6 +1045,26 @@ project:
       logged: [kind, role, size]
       effect: record_presence
       why: A pool of agents announces that it is running, or that it stops. Other pools can then leave suitable tasks to it.
+    RUNNERS_ENABLED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [admin]
+      inputs: Nothing
+      unseen: true
+      effect: enable_runners
+      why: An admin gives the project to runners. The helper then leaves it alone, unless its option `--project` names it.
+    RUNNER_REPORTED:
+      region: tasks
+      from: [OPEN]
+      to: OPEN
+      by: [operator]
+      guards: [runners_enabled]
+      inputs: RunnerReport
+      unseen: true
+      logged: [active, ready]
+      effect: record_runner
+      why: A runner renews its lease, takes over from one that is gone, or reports what keeps it from working.
     CHECK_STARTED:
       region: tasks
       from: [OPEN]

@@ -3230,7 +3230,7 @@ components:
       examples: [{"brief": "Draw maps from GeoJSON files.", "repository": "https://git.example.com/maps/atlas.git", "planned_roles": ["architect", "developer"]}]
 
     ProjectCreatedStep:
-      description: "Creates a project, with its brief (what it is for), its repository and the roles that it needs. It is signed by the role proposer:any or operator or node."
+      description: "Creates a project, with its brief (what it is for), its repository and the roles that it needs. It is signed by the role proposer:any or operator or node or admin."
       type: "object"
       required: ["transition", "inputs"]
       properties:
@@ -5053,6 +5053,53 @@ components:
         "transition": {"type": "string", "enum": ["AGENTS_PRESENT"]}
         "inputs": {"$ref": "#/components/schemas/AgentsPresentInputs"}
 
+    RunnersEnabledInputs:
+      description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
+      type: "object"
+      properties: {}
+      additionalProperties: false
+      examples: [{}]
+
+    RunnersEnabledStep:
+      description: "An admin gives the project to runners. The helper then leaves it alone, unless its option `--project` names it. It is signed by the role admin."
+      type: "object"
+      required: ["transition"]
+      properties:
+        "transition": {"type": "string", "enum": ["RUNNERS_ENABLED"]}
+        "inputs": {"anyOf": [{"$ref": "#/components/schemas/RunnersEnabledInputs"}, {"type": "null"}]}
+
+    RunnerProblemInput:
+      description: "Describes something that keeps the runner from working."
+      type: "object"
+      required: ["code", "text"]
+      properties:
+        "code": {"type": "string", "minLength": 1, "maxLength": 128, "description": "A reason code of your choice, such as `forge`."}
+        "text": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "What has happened and what a person should do, as free text."}
+        "command": {"type": "string", "maxLength": 4096, "description": "A command of your choice that helps on the runner. It is only shown. Empty means none."}
+      additionalProperties: false
+
+    RunnerReportedInputs:
+      description: "Describes the signer as a runner, and replaces its previous report."
+      type: "object"
+      required: ["lease_ms"]
+      properties:
+        "lease_ms": {"type": "integer", "minimum": 0, "maximum": 86400000, "description": "How long you want the runner to count as present, in milliseconds from now. 0 means that it has left."}
+        "active": {"type": "boolean", "description": "True if you want it to become or stay the active runner. `Tasks.Queue.Runners.Active` shows whether it is."}
+        "ready": {"type": "boolean", "description": "False if it can do no work. A runner that is ready may then take over. The default is `true`."}
+        "problems": {"type": "array", "items": {"$ref": "#/components/schemas/RunnerProblemInput"}, "maxItems": 8, "description": "All that keeps your runner from working, with distinct codes."}
+        "start_command": {"type": "string", "maxLength": 4096, "description": "The command with which you start the runner on its machine. It is only shown. Empty means none."}
+        "forge_user": {"type": ["string", "null"], "minLength": 1, "maxLength": 128, "description": "The login of your token's account at the forge. With null, the recorded one stays."}
+      additionalProperties: false
+      examples: [{"lease_ms": 120000, "active": true}]
+
+    RunnerReportedStep:
+      description: "A runner renews its lease, takes over from one that is gone, or reports what keeps it from working. It is signed by the role operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["RUNNER_REPORTED"]}
+        "inputs": {"$ref": "#/components/schemas/RunnerReportedInputs"}
+
     CheckStartedInputs:
       description: "Describes a check that a merger has started."
       type: "object"
@@ -6422,6 +6469,8 @@ components:
         - {"$ref": "#/components/schemas/AgentsPausedStep"}
         - {"$ref": "#/components/schemas/AgentsResumedStep"}
         - {"$ref": "#/components/schemas/AgentsPresentStep"}
+        - {"$ref": "#/components/schemas/RunnersEnabledStep"}
+        - {"$ref": "#/components/schemas/RunnerReportedStep"}
         - {"$ref": "#/components/schemas/CheckStartedStep"}
         - {"$ref": "#/components/schemas/CheckFinishedStep"}
         - {"$ref": "#/components/schemas/TargetMovedStep"}
@@ -7321,6 +7370,36 @@ components:
         "Replaced": {"type": "array", "items": {"type": "string"}, "description": "The full hashes of the latest 16 tips of the target branch that rebuilds have replaced."}
         "Removed": {"type": "array", "items": {"type": "string"}, "description": "The full hashes of the oldest commits below those tips that the user had removed from their branch."}
 
+    RunnerProblemState:
+      description: "Describes something that keeps a runner from working."
+      type: "object"
+      required: ["Code", "Text", "Command", "SinceMs"]
+      properties:
+        "Code": {"type": "string", "description": "The reason code, such as `forge` or `login`; any word may occur."}
+        "Text": {"type": "string", "description": "What has happened, and what a person should do."}
+        "Command": {"type": "string", "description": "A command that helps when it is typed on the runner, or empty."}
+        "SinceMs": {"type": "integer", "description": "Since when the runner has reported this code, in ms since 1970."}
+
+    RunnerState:
+      description: "Describes a runner, as it has last reported with RUNNER_REPORTED."
+      type: "object"
+      required: ["Name", "UntilMs", "Ready", "Problems", "StartCommand", "ForgeUser"]
+      properties:
+        "Name": {"type": "string", "description": "The registered name of its key."}
+        "UntilMs": {"type": "integer", "description": "When its lease ends, in ms since 1970. From then on, it counts as gone."}
+        "Ready": {"type": "boolean", "description": "False while a problem keeps it from doing any work, so that another runner should take over."}
+        "Problems": {"type": "array", "items": {"$ref": "#/components/schemas/RunnerProblemState"}, "description": "What keeps it from working."}
+        "StartCommand": {"type": "string", "description": "The command that starts it again when it is typed on its machine, or empty."}
+        "ForgeUser": {"type": ["string", "null"], "description": "The account of its token at the forge, whose comments accept no plan. Null if it has never been reported."}
+
+    RunnersState:
+      description: "Lists the runners of a project. One of them is active, and the others stand by."
+      type: "object"
+      required: ["Machines", "Active"]
+      properties:
+        "Machines": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/RunnerState"}, "description": "The latest 16 runners by principal. One that is gone stays listed, so check `UntilMs`."}
+        "Active": {"type": "string", "description": "The principal of the runner that serves the project while its lease lasts. Empty means none."}
+
     MergeQueueState:
       description: "Records the state of the target branch and its checks. The queue itself consists of the accepted tasks."
       type: "object"
@@ -7338,6 +7417,7 @@ components:
         "Resets": {"type": "integer", "description": "The number of resets and rebuilds. Send it as `resets` in TARGET_MOVED and TARGET_REBUILT."}
         "Warnings": {"type": "array", "items": {"$ref": "#/components/schemas/MergeWarningState"}, "description": "Up to 24 warnings from MERGE_WARNING_RAISED, newest last. Missing if there are none. Since statechart 6."}
         "Following": {"$ref": "#/components/schemas/FollowingState", "description": "How the target follows the user's branch, since statechart 6. While it is missing, its version is 0."}
+        "Runners": {"$ref": "#/components/schemas/RunnersState", "description": "The machines that serve the project. Missing until RUNNERS_ENABLED. Since statechart 10."}
 
     ProjectUsageState:
       description: "Holds the usage of a project's agents, in total and for each recent day (in UTC) on which they worked."

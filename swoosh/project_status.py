@@ -21,11 +21,12 @@ from swoosh.chart import Chart
 from swoosh.council_description import build_board_council
 from swoosh.council_review import CouncilReview
 from swoosh.council_waits import CouncilWaitReasonFinder
+from swoosh.obstacles import list_obstacles, remove_misleading_remedies
 from swoosh.outside_waits import build_asset_wait_reason, find_absent_majority, find_missing_health, is_key_revoked
 from swoosh.proposal import CLUSTER
 from swoosh.regions.license import is_license_active
 from swoosh.settings import PLAN_FROM_BRIEF, REVIEW_OPTIONAL, tidal_schedule
-from swoosh.state import BoardTask, ProjectRegions, Task
+from swoosh.state import BoardTask, MergeQueue, ProjectRegions, Task
 from swoosh.wait_reasons import (
     UNUSED_PROJECT_WAIT_TEXT,
     ProjectCondition,
@@ -97,6 +98,15 @@ class _ProjectWaitReasonFinder:
         if regions.tasks.rules.paused:
             resume = SuggestedCommand("To resume them", self._format_command("resume"))
             yield WaitReason("the end of its agents' pause", ResponsibleParty.OPERATOR, "AGENTS_RESUMED", (resume,))
+        queue = regions.tasks.queue or MergeQueue()
+        for each in list_obstacles(queue, self._now_ms):
+            remedies = (SuggestedCommand("On that machine", each.command),) if each.command else ()
+            what = f"its {'runner' if queue.runners else 'helper or `swoosh up`'}. {each.text.removesuffix('.')}"
+            yield WaitReason(what, ResponsibleParty.OPERATOR, None, remedies)
+        yield from remove_misleading_remedies(self._iter_work_wait_reasons(), queue, self._now_ms)
+
+    def _iter_work_wait_reasons(self) -> Iterator[WaitReason]:
+        regions = self._regions
         yield from self._iter_degraded_environment_wait_reasons()
         if on_board := build_board_council(regions, self._registry, self._now_ms):
             yield from self._list_board_council_wait_reasons(on_board)

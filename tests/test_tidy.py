@@ -298,7 +298,7 @@ PLACES = (
         thing="forking or replacing this process",
         names=r"os\.(?:fork\w*|exec\w+)",
         homes=("cluster/agents/local/background.py", "cluster/runtime/exits.py"),
-        advice="start a ChildProcess; only `swoosh up --detach` forks, and only a node restarts itself",
+        advice="start a ChildProcess; only `swoosh up --detach` forks, and only nodes and services restart themselves",
     ),
     Place(
         thing="starting our own Python",

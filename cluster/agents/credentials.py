@@ -20,7 +20,7 @@ _TOKEN_CHARS_MIN = 16
 
 A shorter string is not a real token, and could occur in ordinary text.
 """
-_REMOTE_COMMANDS = ("ls-remote", "fetch", "push", "lfs")
+_REMOTE_COMMANDS = ("clone", "ls-remote", "fetch", "push", "lfs")
 _GIT_CREDENTIAL_VARIABLE = "SWOOSH_GIT_CREDENTIAL"
 _CREDENTIAL_HELPER = f'!answer() {{ test "$1" != get || printf "%s\\n" "${_GIT_CREDENTIAL_VARIABLE}"; }}; answer'
 

@@ -4,6 +4,7 @@ projects.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -22,12 +23,17 @@ from cluster.cli.queries import iter_project_rows
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import catch_stop_signals
 from cluster.runtime.together import run_until_first_ends
-from swoosh.client import Key
+from swoosh.client import ClientError, Key
 from swoosh.state import ForgeKind
 
 
 @click.command(epilog="Example: swoosh helper --endpoint http://swoosh.example:8080 --key helper.pem")
-@click.option("--project", "projects", multiple=True, help="Serve only this project; repeatable. Default: all.")
+@click.option(
+    "--project",
+    "projects",
+    multiple=True,
+    help="Serve only this project; repeatable. Default: all that have no runner.",
+)
 @click.option("--except", "excluded", multiple=True, hidden=True, help="For `swoosh dev`: the project of its sample.")
 @check_timeout_option
 @teardown_option
@@ -94,20 +100,25 @@ def helper(
     access = ForgeAccess(tokens, forge_api or None, ForgeKind(kind) if kind else None) if forge or kind else None
 
     async def go() -> None:
-        if forge_token_file:
-            FORGE_CREDENTIALS.register_token(tokens.read_token_file().value)
         if kind and not (forge_api or projects):
             print_message(
                 "The token goes to whatever host a project names. To prevent that, name your forge with --forge-api."
             )
-        mode = await choose_sandbox_mode(SandboxMode(sandbox), SandboxMode.OFF, print_message)
+        mode = SandboxMode(sandbox)
         settings = HelperSettings(
             projects, check_timeout, mode, access, excluded, WorkspaceOptions(variables, teardown)
         )
         async with connection.create_client(key) as client:
-            await run_until_first_ends(
-                catch_stop_signals(), Helper(client, iter_project_rows, settings, SystemClock(), print_message).run()
-            )
+            service = Helper(client, iter_project_rows, settings, SystemClock(), print_message)
+            try:
+                if forge_token_file:
+                    FORGE_CREDENTIALS.register_token(tokens.read_token_file().value)
+                await choose_sandbox_mode(mode, mode, print_message)
+            except (RepositoryError, ForgeTokenMissing) as error:
+                with suppress(ClientError):
+                    await service.report_failed_start(str(error))
+                raise
+            await run_until_first_ends(catch_stop_signals(), service.run())
 
     try:
         run_async_command(go())

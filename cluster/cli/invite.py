@@ -6,12 +6,14 @@ from contextlib import suppress
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from cluster.agents.git.command import GitError
 from cluster.agents.home import RepositoryHome, find_repository_home
 from cluster.agents.local.invitation import KEY_SEED_BYTES, InvitationToken, issue_invitation
 from cluster.agents.local.pinned_key import add_known_tls_pin_to_addresses, list_invitation_endpoints
 from cluster.agents.local.project import read_repository_address
+from cluster.agents.local.runner_project import choose_project_for_repository, give_project_to_runners
 from cluster.agents.names import to_agent_name
 from cluster.agents.policy.startup.start import ProjectRights
 from cluster.cli.connection import CommandConnection, add_connection_options
@@ -19,8 +21,10 @@ from cluster.cli.join import create_address_option, is_loopback_url, warn_of_pla
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.output import print_json
 from cluster.cli.project_options import create_key_option, project_option
-from cluster.cli.queries import fetch_state_or_exit
+from cluster.cli.queries import fetch_state_or_exit, iter_project_rows
+from cluster.network.repositories import parse_repository_address
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.paths import exists
 from cluster.runtime.randomness import SystemEntropy
 from swoosh import limits
 from swoosh.client import Client, Key
@@ -31,6 +35,12 @@ HOUR_MS = 3_600_000
 
 @click.command(epilog="Example: swoosh invite grace")
 @click.argument("name")
+@click.option(
+    "--repository",
+    metavar="URL",
+    help="Invite a runner for the repository at this URL, and create its project unless it has one. See "
+    "docs/councils.md#on-servers.",
+)
 @click.option(
     "--rights",
     type=click.Choice([each.value for each in ProjectRights]),
@@ -52,13 +62,14 @@ HOUR_MS = 3_600_000
 def invite(
     connection: CommandConnection,
     name: str,
+    repository: str | None,
     rights: str,
     hours: float,
     addresses: tuple[str, ...],
     project: str,
     key: Key,
 ) -> None:
-    """Invite a colleague or another machine to this project.
+    """Invite a colleague or another machine to this project, or a runner to a repository.
 
     It prints a `swoosh join` command for NAME, which works once. Another invitation for the same name replaces an
     unused one. `swoosh identity revoke NAME` takes it back, before or after it was used.
@@ -67,33 +78,54 @@ def invite(
         raise click.UsageError(
             f"NAME is up to {limits.INVITED_NAME_CHARS_MAX} lower-case letters, digits and hyphens, such as build-2"
         )
+    if repository is not None and not ProjectRights(rights).may_merge:
+        raise click.UsageError("a runner also adds tasks and delivers their work: leave out --rights")
+    is_named = click.get_current_context().get_parameter_source("project") is ParameterSource.COMMANDLINE
     valid_ms = max(1, round(hours * HOUR_MS))
 
     async def make(client: Client) -> InvitationToken:
         home = await _find_project_repository(connection, project)
         endpoints = list_invitation_endpoints(home, connection.endpoints) if home else connection.endpoints
-        repository = await _find_shared_remote_url(client, home, project)
+        if repository is None:
+            address, chosen = await _find_shared_remote_url(client, home, project), project
+        else:
+            address, rows = _parse_repository_url(repository), [row async for row in iter_project_rows(client)]
+            chosen = await choose_project_for_repository(client, address, project if is_named else None, rows)
         cluster_id, seed = (await client.health())["cluster_id"], SystemEntropy().generate_token_bytes(KEY_SEED_BYTES)
         endpoints = await add_known_tls_pin_to_addresses(addresses, endpoints, SystemClock()) or endpoints
-        made = InvitationToken(seed, name, ProjectRights(rights), project, repository, cluster_id, endpoints)
+        made = InvitationToken(
+            seed, name, ProjectRights(rights), chosen, address, cluster_id, endpoints, repository is not None
+        )
         await issue_invitation(client, made, valid_ms)
+        if made.is_for_runner:
+            await give_project_to_runners(client, chosen, address)
         return made
 
     try:
         invitation = connection.run_with_client(make, key)
     except (OSError, ValueError) as error:
         exit_with_error(str(error))
-    command = f"swoosh join {invitation.to_text()} --agent claude"
+    command = f"swoosh join {invitation.to_text()} {invitation.suggested_options}"
     if connection.is_json_output:
-        print_json({"name": name, "invitation": invitation.to_text(), "command": command})
+        print_json(
+            {"name": name, "project": invitation.project, "invitation": invitation.to_text(), "command": command}
+        )
         return
     print_message(f"Send this to {name} as you would a password. It works once, within {duration_text(valid_ms)}:\n")
     click.echo(command)
-    print_message(f"\n{name} may then {invitation.rights.text} in {project}.")
+    print_message(f"\n{name} may then {invitation.rights.text} in {invitation.project}.")
+    if invitation.is_for_runner:
+        print_message("It needs the project's tools, a logged-in agent, and the forge's token in the file `token`.")
     print_message(f"That machine must reach {invitation.repository} and {', '.join(invitation.endpoints)}.")
     if all(map(is_loopback_url, invitation.endpoints)):
         print_message("The cluster's address works only here or through an SSH tunnel. To change it, use --address.")
     warn_of_plain_http(invitation.endpoints)
+
+
+def _parse_repository_url(text: str) -> str:
+    if ":" not in text and not (text.startswith("/") and exists(Path(text))):
+        raise ValueError("--repository takes the URL that you would clone, such as https://git.example/team/atlas")
+    return parse_repository_address(text.rstrip("/"))
 
 
 async def _find_project_repository(connection: CommandConnection, project: str) -> RepositoryHome | None:

@@ -14,6 +14,7 @@ import click
 import msgspec
 
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.local.forge_use import ForgeOptions
 from cluster.agents.local.invitation import InvitationToken
 from cluster.agents.local.joining import find_or_clone_repository, join_by_invitation
 from cluster.agents.local.pinned_key import add_known_tls_pin_to_addresses
@@ -97,7 +98,10 @@ def join(
             raise click.UsageError(f"the invitation says which cluster and project to use: leave out {option.opts[0]}")
 
     async def enter() -> Path:
-        home = await find_or_clone_repository(starting.params["repository"].absolute(), invitation, print_message)
+        given = starting.params
+        forge = ForgeOptions(given["forge"], given["forge_token_file"], given["forge_api"])
+        folder = given["repository"].absolute()
+        home = await find_or_clone_repository(folder, invitation, forge, SystemClock(), print_message)
         await join_by_invitation(home, invitation, remote, Policy(budget=RESPONSE_TIMEOUT_SECONDS), SystemClock())
         return home.top
 
@@ -108,8 +112,9 @@ def join(
     print_message(f"Joined {invitation.project} as {invitation.name}, who may {invitation.rights.text}.")
     warn_of_plain_http(invitation.endpoints)
     if not any(each.startswith("-") for each in options):
-        print_message(f"Start agents: cd {quote(str(top))} && swoosh up --agent claude")
+        print_message(f"Start agents: cd {quote(str(top))} && swoosh up {invitation.suggested_options}")
         return
-    print_message(f"Next time, type `swoosh up` with your options in {top}.")
+    if not starting.params["service"]:
+        print_message(f"Next time, type `swoosh up` with your options in {top}.")
     with starting:
         up.invoke(starting)

@@ -24,13 +24,18 @@ def is_user_present() -> bool:
 
 
 async def ask_yes_or_no(question: str) -> bool:
-    """Ask a question, and return whether the user answers yes. Discard input that was typed before the question."""
+    """Ask a question, and return whether the user answers yes."""
+    return (await ask_for_line(f"{question} [y/N]") or "").lower() in ("y", "yes")
+
+
+async def ask_for_line(question: str) -> str | None:
+    """Return the user's answer, or None if the input has ended. Discard input that was typed before the question."""
     loop, typed = asyncio.get_running_loop(), asyncio.Event()
     termios.tcflush(0, termios.TCIFLUSH)
-    print(f"{replace_unprintable(question)} [y/N] ", end="", file=sys.stderr, flush=True)
+    print(f"{replace_unprintable(question)} ", end="", file=sys.stderr, flush=True)
     loop.add_reader(0, typed.set)
     try:
         await typed.wait()
     finally:
         loop.remove_reader(0)
-    return os.read(0, 1024).strip().lower() in (b"y", b"yes")
+    return line.decode(errors="replace").strip() if (line := os.read(0, 1024)) else None

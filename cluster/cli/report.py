@@ -46,7 +46,7 @@ def report(repository: Path, diff: bool, output: str) -> None:
 @click.argument("repository", type=EXISTING_FOLDER, default=Path())
 @output_option
 def stop(repository: Path, output: str) -> None:
-    """Stop `swoosh up`, and print its report.
+    """Stop `swoosh up`, remove its service if it has one, and print its report.
 
     Its agents save their work and give their tasks back first. Those of a separate `swoosh agent` keep running.
     """
@@ -57,17 +57,21 @@ def _build_and_print_report(repository: Path, output: str, *, stop_first: bool) 
     from cluster.agents.local import background
     from cluster.agents.local.files import get_run_record_path
     from cluster.agents.local.records import build_current_report
+    from cluster.cli.service import remove_service
 
     async def go() -> RunReport:
         home, clock = await find_repository_home(repository), SystemClock()
         background.raise_if_called_by_agent(home, "stop" if stop_first else "report")
+        had_service = stop_first and await remove_service(home)
+        if had_service and not home.is_swoosh_up_running and not exists(get_run_record_path(home)):
+            raise click.exceptions.Exit
         if stop_first and home.is_swoosh_up_running:
             print_message("Stopping `swoosh up`. Its agents save their work first.")
             await background.stop_swoosh_up_process(home, clock)
             if not exists(get_run_record_path(home)):
                 print_message("It was stopped while it started, so there is nothing to report.")
                 raise click.exceptions.Exit
-        elif stop_first:
+        elif stop_first and not had_service:
             print_message(f"`swoosh up` is not running for {home.top}.")
         if stop_first and (others := list_agent_names_in_use(home.folder / "agents")):
             print_message(

@@ -9,7 +9,7 @@ import sys
 from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NoReturn
 
 import click
 from click.core import ParameterSource
@@ -23,6 +23,8 @@ from cluster.agents.policy.rules import (
     BoardRuleOptions,
     is_inside_repository,
 )
+from cluster.agents.policy.startup.start import RunMode
+from cluster.agents.policy.status.usage import parse_budget
 from cluster.cli.agent import check_timeout_option, evidence_option, label_option
 from cluster.cli.agent_options import (
     allow_commands_option,
@@ -43,10 +45,10 @@ from cluster.cli.council_options import (
 )
 from cluster.cli.errors import run_async_command
 from cluster.cli.forge_options import create_forge_options_decorator
-from cluster.cli.messages import exit_with_error, to_plain_text
+from cluster.cli.messages import exit_with_error, print_message, to_plain_text
 from cluster.cli.options import EXISTING_FILE, EXISTING_FOLDER, EXISTING_PLAN_PATH
 from cluster.cli.project_options import create_key_option
-from cluster.cli.questions import ask_yes_or_no, is_user_present
+from cluster.cli.questions import ask_for_line, ask_yes_or_no, is_user_present
 from cluster.cli.report import print_report
 from cluster.cli.usage import BudgetType
 from cluster.runtime.clock import SystemClock
@@ -70,7 +72,14 @@ _OPTIONS_REQUIRING_AGENT = (
     "memory",
     "run_budget",
     "evidence",
+    "service",
 )
+_ADVICE_BY_OPTION_UNFIT_FOR_SERVICE = {
+    "run_budget": "each restart would renew --run-budget: use --day-budget instead",
+    "until_done": "it keeps running: leave out --until-done",
+    "detach": "it runs in the background anyway: leave out --detach",
+}
+DEFAULT_DAY_BUDGET = "20usd,20M"
 
 
 def _parse_follow_up_limit(
@@ -163,6 +172,13 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
 )
 @click.option("--detach", is_flag=True, help="Once started, keep running in the background until `swoosh stop`.")
 @click.option(
+    "--service",
+    is_flag=True,
+    help="After the trial run, keep running as a unit of systemd, through logouts, crashes and reboots, with this "
+    "terminal's variables. Repeat the command to change them. `swoosh stop` removes the unit.",
+)
+@click.option("--as-service", is_flag=True, hidden=True, help="For supervisors: run as --service has set it up.")
+@click.option(
     "--check",
     help="The test command that approved work must pass before it is merged, such as 'make test'; '' for none. "
     "Default with --agent: the repository's usual test command.",
@@ -192,7 +208,7 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
     "--sandbox",
     type=click.Choice([mode.value for mode in SandboxMode]),
     help="Limit what agents, setup and check can access; see docs/agents.md#the-sandbox. "
-    "Default: protect with --agent, else off.",
+    "Default: strict with --service, protect with --agent, else off.",
 )
 @click.option(
     "--base",
@@ -289,6 +305,8 @@ def up(
     timeout: float,
     until_done: bool,
     detach: bool,
+    service: bool,
+    as_service: bool,
     check: str | None,
     check_timeout: float,
     evidence: str | None,
@@ -336,6 +354,13 @@ def up(
     from cluster.config.values import is_host_name
 
     context = click.get_current_context()
+    if as_service and agent is None:
+        _restart_with_service_settings(repository)
+    run_mode = RunMode.SERVICE_SETUP if service else RunMode.DETACHED if detach else RunMode.FOREGROUND
+    run_mode = RunMode.SERVICE if as_service else run_mode
+    for name, advice in _ADVICE_BY_OPTION_UNFIT_FOR_SERVICE.items() if service else ():
+        if context.params[name]:
+            raise click.UsageError(f"with --service, {advice}")
     for name in _OPTIONS_REQUIRING_AGENT if agent is None else ():
         if context.get_parameter_source(name) is ParameterSource.COMMANDLINE:
             option = next(each.opts[0] for each in context.command.params if each.name == name)
@@ -396,6 +421,8 @@ def up(
                 {role: spec or None for role, spec in role_agents.items()},
             )
         )
+        if agents and dry_run:
+            agents.require_installed()
         new_goal = None if goal is None else acting.build_redacted_goal(goal, auto_accept=yes)
         if brief and does_brief_list_tasks(brief):
             lists = (*lists, brief)
@@ -409,14 +436,41 @@ def up(
     rules = BoardRuleOptions(
         base, check, approvals, tries, setup, protect or None, cache or None, task_budget, day_budget, follow_ups
     )
-    mode = SandboxMode(sandbox) if sandbox else None
+    mode = SandboxMode(sandbox) if sandbox else SandboxMode.STRICT if service else None
+    can_ask = run_mode is not RunMode.SERVICE and is_user_present()
     request = UpOptions(
-        repository, lists, rules, cluster, agents, mode, detach, page_port, tag=tag,
+        repository, lists, rules, cluster, agents, mode, run_mode, page_port, tag=tag,
         on_terminal=sys.stderr.isatty(), notify=notify, goal=new_goal, plan_only=plan_only, forge=at_forge,
-        check_seconds=check_timeout, confirm=ask_yes_or_no if is_user_present() else None, council=for_council,
+        check_seconds=check_timeout, confirm=ask_yes_or_no if can_ask else None, council=for_council,
         brief=brief, auto_accept=yes, only_milestones=milestones, workspaces=WorkspaceOptions(variables, teardown),
+        ask_day_budget=_ask_for_day_budget if can_ask else None,
     )  # fmt: skip
     _run_up_with_options(request)
+
+
+def _restart_with_service_settings(repository: Path) -> NoReturn:
+    """Replace this process, since variables such as SSL_CERT_FILE are read while Python starts."""
+    from cluster.agents.home import find_repository_home
+    from cluster.agents.local.background import replace_this_process
+    from cluster.agents.local.service import build_service_command, load_service_settings
+    from cluster.agents.local.up import EXPECTED_ERRORS
+
+    try:
+        home = run_async_command(find_repository_home(repository))
+        if (settings := load_service_settings(home)) is None:
+            raise ValueError(f"{home.top} has no service; `swoosh up --service` with your options sets one up")
+    except EXPECTED_ERRORS as error:
+        exit_with_error(str(error))
+    replace_this_process((*build_service_command(home), *settings.options), settings.variables)
+
+
+async def _ask_for_day_budget() -> Budget:
+    question = f"What may all agents use in a day? Money, tokens, both, or none [{DEFAULT_DAY_BUDGET}]:"
+    while True:
+        try:
+            return parse_budget(await ask_for_line(question) or DEFAULT_DAY_BUDGET)
+        except ValueError as error:
+            print_message(str(error))
 
 
 def _print_dry_run_preview(
@@ -457,11 +511,19 @@ def _run_up_with_options(request: UpOptions) -> None:
     from cluster.agents.local import background
     from cluster.agents.local.up import EXPECTED_ERRORS, run_swoosh_up
     from cluster.cli.local_cluster import LocalServer
+    from cluster.cli.service import install_service
     from cluster.cli.summary import TerminalDisplay
 
-    leave = background.fork_to_background() if request.detached else None
-    terminal = TerminalDisplay(live=request.agents is not None and not request.detached, leave=leave)
+    leave = background.fork_to_background() if request.mode is RunMode.DETACHED else None
+    terminal = TerminalDisplay(live=request.agents is not None and request.mode is RunMode.FOREGROUND, leave=leave)
+
+    async def prepare_service() -> bool:
+        return await run_swoosh_up(request, LocalServer(), terminal, SystemClock()) is not None
+
     try:
+        if request.mode is RunMode.SERVICE_SETUP:
+            run_async_command(install_service(request, prepare_service))
+            return
         report = run_async_command(run_swoosh_up(request, LocalServer(), terminal, SystemClock()))
     except EXPECTED_ERRORS as error:
         exit_with_error(str(error))

@@ -243,6 +243,7 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
         project_loads=node.machine.cache.loads,
         is_project_cache_too_small=node.machine.cache.is_too_small,
         recovering_projects=len(automatic.recovering_projects) if automatic else 0,
+        projects_without_runner=automatic.count_projects_without_runner() if automatic else 0,
         degraded_projects=len(automatic.degraded_projects) if automatic else 0,
         is_restart_due=bool(node.health.keys_needing_restart),
         broken_links=dict.fromkeys(list_broken_links(node), True),

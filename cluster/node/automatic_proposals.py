@@ -30,6 +30,7 @@ from cluster.storage.project_summaries import TaskSelector
 from swoosh import log_time
 from swoosh.entry import Item
 from swoosh.machine import FATAL_ERRORS, Applied, Machine, StateOverlay
+from swoosh.obstacles import find_end_of_runner_service
 from swoosh.outcome import Accepted
 from swoosh.outlook import holds, would_guards_pass
 from swoosh.proposal import DEFAULT_PROJECT, STEWARD_KEY
@@ -200,6 +201,7 @@ class AutomaticProposer:
         self._idle_projects: set[str] = set()
         self.recovering_projects: set[str] = set()
         self.degraded_projects: set[str] = set()
+        self._runner_service_ends_ms: dict[str, int] = {}
         self._was_licensed = False
         self._began_ms = leadership.now_ms
         self._hold_ended_ms: dict[str, float] = {}
@@ -207,6 +209,11 @@ class AutomaticProposer:
         self._awake_ms = self._began_ms
         """When this node was last seen to run."""
         self._gap_ended_ms = self._gap_grace_ends_ms = 0
+
+    def count_projects_without_runner(self) -> int:
+        """Count the projects whose runners are all gone or unable to work."""
+        now_ms = self._leadership.now_ms
+        return sum(end_ms <= now_ms for end_ms in self._runner_service_ends_ms.values())
 
     def on_applied(self, applied: Applied) -> None:
         """Mark the projects that a log entry has changed, so that they are checked before all others."""
@@ -287,11 +294,14 @@ class AutomaticProposer:
     def _track_recovery_and_degradation(self, project: ProjectOutline) -> None:
         self.recovering_projects.discard(project.id)
         self.degraded_projects.discard(project.id)
+        self._runner_service_ends_ms.pop(project.id, None)
         if isinstance(regions := project.regions, ProjectRegions) and regions.lifecycle.phase != "TERMINATED":
             if regions.recovery.phase == "RECOVERY":
                 self.recovering_projects.add(project.id)
             if regions.environment.phase == "DEGRADED":
                 self.degraded_projects.add(project.id)
+            if (end_ms := find_end_of_runner_service(regions)) is not None:
+                self._runner_service_ends_ms[project.id] = end_ms
 
     def _is_idle(self, project: ProjectOutline, licensed: bool) -> bool:
         """Return whether ``_iter_candidates`` yields nothing until the project, its health or the license changes."""

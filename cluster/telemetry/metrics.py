@@ -109,6 +109,7 @@ class Gauges(NamedTuple):
     is_restart_due: bool = False
     recovering_projects: int = 0
     degraded_projects: int = 0
+    projects_without_runner: int = 0
     broken_links: Mapping[tuple[str, str], bool] = {}
 
 
@@ -339,6 +340,8 @@ def _build_node_metrics(now: Gauges) -> Iterator[Metric]:
     yield gauge(
         "swoosh_projects_degraded", "On the leader: projects with a DEGRADED environment", now.degraded_projects
     )
+    unserved = "On the leader: projects whose runners are all gone or cannot work, unless they are paused"
+    yield gauge("swoosh_projects_without_runner", unserved, now.projects_without_runner)
     yield gauge("swoosh_scrub_passes", "Complete checks of all stored data since the start", now.scrub_passes)
     yield gauge("swoosh_scrub_steps", "Rows and records read in the current check of stored data", now.scrub_steps)
     yield gauge("swoosh_disk_stalled_seconds", "How long the current disk sync has taken, or 0", now.disk_stalled_s)

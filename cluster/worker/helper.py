@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import Enum
 from functools import partial
@@ -19,7 +20,7 @@ from urllib.parse import unquote, urlsplit
 from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.councils.interfaces import CouncilRepository
 from cluster.agents.forges import discovery
-from cluster.agents.forges.discovery import TASK_ISSUE_LABEL, ForgeConnection, GitRemote
+from cluster.agents.forges.discovery import ForgeConnection, GitRemote
 from cluster.agents.forges.tokens import HostChosenBy, TokenFinder
 from cluster.agents.home import RepositoryHome, find_repository_home, open_cached_clone
 from cluster.agents.interfaces import SandboxMode
@@ -27,7 +28,7 @@ from cluster.agents.issues.driver import IssueSync
 from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL
 from cluster.agents.local.check_adoption import CheckSuggester
 from cluster.agents.local.databases import prepare_for_workspaces
-from cluster.agents.merger import Merger
+from cluster.agents.local.drivers import ProjectDrivers
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.tasks.source_issue import find_brief_from_issue, parse_source_issue_url
@@ -39,7 +40,8 @@ from cluster.runtime.clock import Clock
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from cluster.worker.council import CouncilService
 from cluster.worker.git_content import GitContent
-from swoosh.client import Accepted, Client, Outcome, Unavailable
+from cluster.worker.helper_problems import RESTART_ADVICE, HelperProblemReporter
+from swoosh.client import Accepted, Board, Client, ClientError, Outcome, Unavailable
 from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.state import ConflictSource, Delivery, ForgeKind
 
@@ -108,11 +110,14 @@ class _SharedStreamBoard(MergerBoardWithMemoryFallback):
         self._say = say
         self._listeners: dict[asyncio.Event, tuple[str, ...]] = {}
         """What wakes each caller of ``changes``, and the steps that it ignores."""
+        self.has_runners = asyncio.Event()
 
     def print_project_message(self, text: str) -> None:
         self._say(f"{self.project}: {text}")
 
     def wake_listeners(self, transition: str) -> None:
+        if transition in ("RUNNERS_ENABLED", "RUNNER_REPORTED"):  # the second follows if the first was missed
+            self.has_runners.set()
         for changed, ignored in self._listeners.items():
             if transition not in ignored:
                 changed.set()
@@ -182,6 +187,7 @@ class Helper:
         Start a merger for each project once it has a task, and a council service once its council's election has begun.
         """
         boards: dict[str, dict[HelperService, _SharedStreamBoard]] = {}
+        reporters: dict[str, HelperProblemReporter] = {}
         serving: list[asyncio.Future[None]] = []
         try:
             async for event in self.client.watch("*", after=RESYNC_EVENT_ID):
@@ -198,11 +204,23 @@ class Helper:
                     for service in services:
                         if service not in served:
                             served[service] = _SharedStreamBoard(self.client, project, self.clock, self.say)
-                            serving.append(asyncio.ensure_future(self._keep_service_running(served[service], service)))
+                            if project not in reporters:
+                                reporters[project] = HelperProblemReporter(Board(self.client, project), self.clock)
+                            serving.append(
+                                asyncio.ensure_future(self._serve(served[service], service, reporters[project]))
+                            )
                     for board in served.values():
                         board.wake_listeners(event.transition)
         finally:
             await cancel_and_wait(serving)
+
+    async def report_failed_start(self, error: str) -> None:
+        """Record on the boards of the projects that it would serve why the helper cannot start."""
+        async for row in self.list_projects(self.client):
+            if self.settings.includes_project(row["project"]) and _list_needed_services(row["phases"]):
+                board = Board(self.client, row["project"])
+                if await _has_remote_repository(board) and not await self._is_left_to_runners(board):
+                    await HelperProblemReporter(board, self.clock).report(None, error, RESTART_ADVICE)
 
     async def _fetch_needed_services(self) -> dict[str, list[HelperService]]:
         """Fetch the services that each project needs. Retry until the cluster responds."""
@@ -216,30 +234,50 @@ class Helper:
                 self.say(str(error))
                 await self.clock.sleep(max(LISTING_RETRY_SECONDS, error.retry_after))
 
-    async def _keep_service_running(self, board: _SharedStreamBoard, service: HelperService) -> None:
+    async def _serve(self, board: _SharedStreamBoard, service: HelperService, reporter: HelperProblemReporter) -> None:
+        """Run a service until the project is given to runners, unless the helper's options name that project."""
+        handover = () if board.project in self.settings.projects else (board.has_runners.wait(),)
+        await run_until_first_ends(self._keep_service_running(board, service, reporter), *handover)
+
+    async def _is_left_to_runners(self, board: Board) -> bool:
+        return board.project not in self.settings.projects and bool((await board.excerpt()).queue.runners)
+
+    async def _keep_service_running(
+        self, board: _SharedStreamBoard, service: HelperService, reporter: HelperProblemReporter
+    ) -> None:
         last_problem, remind_at = "", 0.0
         while True:
             try:
+                if await self._is_left_to_runners(board):
+                    return
                 if service is HelperService.MERGING:
-                    await self._run_merger(board, await self._open_merger_repository(board))
+                    drivers = await self._prepare_drivers(board, await self._open_merger_repository(board))
+                    await run_until_first_ends(
+                        drivers.run(), reporter.watch_running_service(service, drivers.list_notices)
+                    )
                 else:
-                    home = await _open_project_repository(self.client, board.project)
-                    opening = partial(self._open_project_content, board, home)
-                    await CouncilService(
-                        self.client,
-                        board,
-                        home.folder / "content",
-                        self.clock,
-                        board.print_project_message,
-                        opening,
-                        partial(self._open_brief_issue, board, home),
-                    ).run()
+                    await self._serve_council(board, reporter)
             except Exception as error:  # whatever it is, the project is served again
                 problem = str(error) or repr(error)
                 if problem != last_problem or self.clock.monotonic() >= remind_at:
                     last_problem, remind_at = problem, self.clock.monotonic() + FAILURE_REMINDER_SECONDS
                     board.print_project_message(problem)
+                if not isinstance(error, Unavailable) and await _has_remote_repository(board):
+                    await reporter.report(service, problem)
                 await self.clock.sleep(SERVICE_RETRY_SECONDS)
+
+    async def _serve_council(self, board: _SharedStreamBoard, reporter: HelperProblemReporter) -> None:
+        home = await _open_project_repository(self.client, board.project)
+        council = CouncilService(
+            self.client,
+            board,
+            home.folder / "content",
+            self.clock,
+            board.print_project_message,
+            partial(self._open_project_content, board, home),
+            partial(self._open_brief_issue, board, home),
+        )
+        await run_until_first_ends(council.run(), reporter.watch_running_service(HelperService.COUNCIL, list))
 
     async def _open_merger_repository(self, board: _SharedStreamBoard) -> RepositoryHome:
         """Return the repository in which the project's merger works.
@@ -276,12 +314,12 @@ class Helper:
             board, connection.forge, self.clock, board.print_project_message, may_judge=False, only_brief=number
         )
 
-    async def _run_merger(self, board: _SharedStreamBoard, home: RepositoryHome) -> None:
-        """Merge accepted work, or open pull requests for it."""
+    async def _prepare_drivers(self, board: _SharedStreamBoard, home: RepositoryHome) -> ProjectDrivers:
+        """Check the access to the project's forge, if the helper uses one, and return the project's drivers."""
         await prepare_for_workspaces(home, self.settings.workspaces, self.clock, board.print_project_message, None)
         access, repository = self.settings.forge, GitMergeRepository(home, self.clock, self.settings.sandbox)
-        merger = partial(
-            Merger,
+        assemble = partial(
+            ProjectDrivers,
             board,
             repository,
             self.clock,
@@ -291,30 +329,19 @@ class Helper:
         )
         if access is None:
             board.print_project_message(f"merges in {home.top}")
-            await merger().run()
-            return
+            return assemble()
         remote, kind = GitRemote(home.git_folder, home.remote or "origin"), access.only_pull_requests
         connection = await self._connect_to_forge(remote, access)
-        forge, issues = connection.forge, list[IssueSync]()
+        forge = connection.forge
         delivery = Delivery(forge.kind.value, reopens=True) if kind else Delivery(forge.kind.value, stacks=True)
-        delivering = merger(forge=forge, delivery=delivery)
+        follows_issues = kind is None and not await _is_project_made_for_brief(board)
         if kind is None:
             found = await discovery.verify_token_permissions(connection)
             await discovery.check_push_access(connection, (await board.read()).rules.base, self.clock)
-            if not await _is_project_made_for_brief(board):
+            if follows_issues:
                 await discovery.ensure_task_label(connection, found)
-                issues.append(
-                    IssueSync(
-                        board,
-                        forge,
-                        self.clock,
-                        board.print_project_message,
-                        is_on_base_branch=delivering.base_branch.is_task_change_on_base_branch,
-                        label=TASK_ISSUE_LABEL,
-                    )
-                )
         board.print_project_message(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
-        await run_until_first_ends(delivering.run(), *(each.run() for each in issues))
+        return assemble(forge=forge, delivery=delivery, follows_issues=follows_issues)
 
     async def _connect_to_forge(self, remote: GitRemote, access: ForgeAccess) -> ForgeConnection:
         """Connect to the forge that hosts the project's ``remote``.
@@ -332,6 +359,15 @@ class Helper:
 def _list_needed_services(phases: Mapping[str, str]) -> list[HelperService]:
     has_council = phases.get("Council", "PLAN_ROLES") != "PLAN_ROLES"
     return [HelperService.MERGING] * ("Tasks" in phases) + [HelperService.COUNCIL] * has_council
+
+
+async def _has_remote_repository(board: Board) -> bool:
+    """Return whether any helper could serve the project, which a repository on somebody's own disk rules out."""
+    with suppress(ClientError):
+        state = await board.client.state(board.project, projection=["Meta"])
+        named = state.projection["Meta"]["Repository"] if state else ""
+        return ":" in named and not named.startswith("file:")
+    return False
 
 
 async def _is_project_made_for_brief(board: _SharedStreamBoard) -> bool:

@@ -162,6 +162,13 @@ groups:
         annotations:
           summary: A project's environment stays DEGRADED.
           runbook: docs/councils.md#when-a-project-waits
+      - alert: SwooshProjectWithoutRunner
+        expr: max by (job) (max_over_time(swoosh_projects_without_runner[2m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The runners of a project are all gone, or cannot work.
+          runbook: docs/councils.md#when-a-project-waits
       - alert: SwooshPolicyDiffers
         expr: swoosh_policy_agrees == 0
         for: 5m

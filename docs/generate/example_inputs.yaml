@@ -121,6 +121,8 @@ TASK_REQUEST_ANSWERED: {task: parser, attempt: 1, number: 1, answer: allow}
 BUDGETS_SET: {task: {tokens: 2000000}, day: {cost_micros: 50000000}}
 AGENTS_PAUSED: {now: true}
 AGENTS_RESUMED: {}
+RUNNERS_ENABLED: {}
+RUNNER_REPORTED: {lease_ms: 120000, active: true}
 AGENTS_PRESENT: {kind: claude, role: work, lease_ms: 60000, size: 3}
 CHECK_STARTED: {purpose: batch, timeout_ms: 600000, tasks: [parser]}
 CHECK_FINISHED: {purpose: batch, tree: *tree, outcome: passed, command: "make test", setup: "uv sync", submissions: [{task: parser, commit: *commit}], duration_ms: 42000, output: *output}

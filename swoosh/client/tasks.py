@@ -59,7 +59,14 @@ from swoosh.state import (
     Usage,
 )
 
-PROGRESS_ONLY_TRANSITIONS = ("TASK_CLAIMED", "TASK_RENEWED", "CHECK_STARTED", "CHECK_FINISHED", "AGENTS_PRESENT")
+PROGRESS_ONLY_TRANSITIONS = (
+    "TASK_CLAIMED",
+    "TASK_RENEWED",
+    "CHECK_STARTED",
+    "CHECK_FINISHED",
+    "AGENTS_PRESENT",
+    "RUNNER_REPORTED",
+)
 """Lists the transitions that only report progress: they change the board, but create no new work for any agent or
 merger.
 """

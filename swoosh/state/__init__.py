@@ -64,6 +64,7 @@ from swoosh.state.board.pull_requests import (
 from swoosh.state.board.pushes import PushCause, Unpushed
 from swoosh.state.board.region import TaskRules, Tasks
 from swoosh.state.board.reviews import LineComment, PastVerdict
+from swoosh.state.board.runners import Runner, RunnerProblem, Runners
 from swoosh.state.board.task import BoardTask, TaskState
 from swoosh.state.board.usage import Budget, ProjectUsage, Usage, UsageTotal
 from swoosh.state.boot import BootRegion
@@ -258,6 +259,9 @@ __all__ = [
     "RowSource",
     "RunKind",
     "RunOutcome",
+    "Runner",
+    "RunnerProblem",
+    "Runners",
     "RunningCheck",
     "SettingsRegion",
     "SlurpSubmission",

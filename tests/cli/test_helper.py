@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -49,8 +50,12 @@ async def test_trouble_of_any_kind_is_told_again_after_an_hour(
         raise RuntimeError if clock.now else LookupError("first")
 
     monkeypatch.setattr("cluster.worker.helper._open_project_repository", broken)
-    asked = client(Script(), clock=clock)
-    helper = Helper(asked, iter_project_rows, HelperSettings(), clock, print)
+    monkeypatch.setattr("cluster.worker.helper._has_remote_repository", AsyncMock(return_value=True))
+    asked, reporter = client(Script(), clock=clock), AsyncMock()
+    helper = Helper(asked, iter_project_rows, HelperSettings(["p"]), clock, print)
     with pytest.raises(asyncio.CancelledError):
-        await helper._keep_service_running(_SharedStreamBoard(asked, "p", helper.clock, print), HelperService.MERGING)
+        await helper._keep_service_running(
+            _SharedStreamBoard(asked, "p", helper.clock, print), HelperService.MERGING, reporter
+        )
+    reporter.report.assert_any_await(HelperService.MERGING, "first")
     assert capsys.readouterr().out.splitlines() == ["p: first", "p: RuntimeError()", "p: RuntimeError()"]

@@ -131,6 +131,7 @@ tests:
       - {series: 'swoosh_license_left_seconds{job="swoosh", instance="a"}', values: 2500000x200}
       - {series: 'swoosh_license_active{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_projects_recovering{job="swoosh", instance="a"}', values: 1x200}
+      - {series: 'swoosh_projects_without_runner{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_projects_degraded{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_provider_ok{job="swoosh", instance="a", provider="license"}', values: 0x200}
     promql_expr_test:
@@ -144,6 +145,7 @@ tests:
           - {labels: '{alertname="SwooshLinkBroken"}', value: 1}
           - {labels: '{alertname="SwooshRestartDue"}', value: 1}
           - {labels: '{alertname="SwooshProjectRecovering"}', value: 1}
+          - {labels: '{alertname="SwooshProjectWithoutRunner"}', value: 1}
           - {labels: '{alertname="SwooshProjectDegraded"}', value: 1}
           - {labels: '{alertname="SwooshProjectCacheTooSmall"}', value: 1}
           - {labels: '{alertname="SwooshNoMajorityToLose"}', value: 1}

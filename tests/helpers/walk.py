@@ -298,6 +298,12 @@ def _target(at: At) -> dict[str, Any]:
     return {"branch": "swoosh/merged", "commit": f"{at.rng.randrange(10**9):040x}", "previous": recorded}
 
 
+def _report_runner(at: At) -> Move:
+    if not (at.r.tasks.queue or MergeQueue()).runners:
+        return Move("RUNNERS_ENABLED")
+    return Move("RUNNER_REPORTED", {"lease_ms": 1_000, "active": True, "ready": at.rng.random() < 0.5}, signer="op")
+
+
 def _move_target(at: At) -> Move:
     return Move("TARGET_MOVED", _target(at) | {"resets": (at.r.tasks.queue or MergeQueue()).resets})
 
@@ -435,6 +441,8 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "TASKS_ADDED": _new_tasks,
     "TASKS_REVISED": _revise,
     "AGENTS_PRESENT": lambda at: Move("AGENTS_PRESENT", {"kind": "sh", "role": "work", "lease_ms": 1_000}, signer="op"),
+    "RUNNERS_ENABLED": lambda _: Move("RUNNERS_ENABLED"),
+    "RUNNER_REPORTED": _report_runner,
     "TASKS_CONFIGURED": lambda at: Move("TASKS_CONFIGURED", {"approvals": at.rng.randrange(3)}, signer="op"),
     "TASK_RULES_CHANGED": lambda at: Move("TASK_RULES_CHANGED", {"setup": f"make {at.rng.randrange(3)}"}, signer="op"),
     "TASK_EDITED": _on_board("TASK_EDITED", "OPEN", "TASKS_ADDED", "op", title="other work"),

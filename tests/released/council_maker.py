@@ -141,6 +141,11 @@ async def add_restrictions(cluster):
         for rule, severity in ("private-key", "critical"), ("tone", "low"):
             await client.fact("finding", CONTENT, {"rule": rule, "severity": severity}, valid_ms=60_000)
     await sign("TASKS_CONFIGURED", {"approvals": 0})
+    await step(cluster, "admin", "RUNNERS_ENABLED", project=project)
+    runner = {"lease_ms": 60_000, "active": True, "start_command": "swoosh up", "forge_user": "bot"}
+    await sign(
+        "RUNNER_REPORTED", {**runner, "problems": [{"code": "disk", "text": "Full.", "command": "swoosh clean"}]}
+    )
     unpushed = {"machine": "laptop", "cause": "refused", "reason": "Authentication failed"}
     for task, more in ("lexer", {}), ("parser", {"unpushed": unpushed}):
         await sign("TASKS_ADDED", {"tasks": [{"id": task, "title": task}]})

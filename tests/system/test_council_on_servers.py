@@ -1,4 +1,4 @@
-"""An issue at a real Gitea becomes a council, a plan and pull requests, with the commands of docs/councils.md."""
+"""An issue at a real Gitea becomes a council, a plan and pull requests, through a webhook and the helper."""
 
 import json
 import re
@@ -8,7 +8,6 @@ import pytest
 
 from chaos.live import find_free_port
 from swoosh.task_ids import qualify_task_id_by_project
-from tests.docs.pages import blocks
 from tests.helpers.gitea import needs_gitea, shared_gitea
 from tests.helpers.machines import machine, until
 from tests.helpers.pseudo_terminal import Terminal
@@ -20,6 +19,13 @@ SECRET = "a-secret-gitea-signs-with"
 ROLES = """roles:
   writer: {description: Writes the manual., core: true}
   lead: {description: Keeps the API small., core: true, default_brief_owner: true}
+"""
+REGISTER = """
+swoosh propose SETTING_SET --project @cluster --inputs '{"name": "council_tasks", "value": "board"}' --key admin.pem
+for name in helper agent-a agent-b; do swoosh keys new $name.pem; done
+swoosh identity add helper "$(swoosh keys show helper.pem)" --role 'proposer:*' --key admin.pem
+swoosh identity add agent-a "$(swoosh keys show agent-a.pem)" --role agent --key admin.pem
+swoosh identity add agent-b "$(swoosh keys show agent-b.pem)" --role agent --key admin.pem
 """
 PLAN = [
     {"id": "parser", "title": "Write the parser", "acceptance": ["It parses"], "role": "lead"},
@@ -49,7 +55,7 @@ echo Done.
 
 
 async def deploy(found, machine, tmp_path, work):
-    """Start a cluster, a helper and two agents as the manual says. Return the repository and the machines."""
+    """Start a cluster, a helper and two agents. Return the repository and the machines."""
     gitea, cluster = shared_gitea(), found("--windows", "tidal:3")
     atlas = gitea.new_repository(private=True)
     (tmp_path / "roles.yaml").write_text(ROLES)
@@ -67,10 +73,9 @@ async def deploy(found, machine, tmp_path, work):
         each.variables["SWOOSH_ENDPOINTS"] = ",".join(cluster.endpoints)
     for name in ("admin", "operator"):
         shutil.copy(cluster.directory / "keys" / f"{name}.pem", admin.top)
-    (registering,) = [each for each in blocks("councils.md", "sh") if "council_tasks" in each and "helper" in each]
-    admin.sh(f"set -e\n{registering}")
-    (starting,) = [each for each in blocks("councils.md", "sh") if "swoosh helper" in each]
-    helping, working = starting.replace("https://git.example", gitea.url).splitlines()
+    admin.sh(f"set -e\n{REGISTER}")
+    helping = f"swoosh helper --forge --forge-api {gitea.url}/api/v1 --key helper.pem"
+    working = "swoosh agent --agent claude --key agent-a.pem"
     admin.starts(helping, GITEA_TOKEN=gitea.new_token("ada"))
     for each, key in ((first, "agent-a.pem"), (second, "agent-b.pem")):
         shutil.copy(admin.top / key, each.top / "agent-a.pem")

@@ -26,7 +26,7 @@ from tests.helpers.needs import needs
 
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).parent / "uv"
-FIRST_SCREEN, ORCHESTRATOR, _ON_SERVERS, UP, SECOND_TERMINAL = blocks(ROOT / "README.md", "sh")
+FIRST_SCREEN, ORCHESTRATOR, _ON_SERVERS, UP, SECOND_TERMINAL, _RUNNER = blocks(ROOT / "README.md", "sh")
 DEMO = FIRST_SCREEN.splitlines()[0]
 INSTALL, CLUSTER = ORCHESTRATOR.split("\n", 1)
 TASK = "add-a-version-option"

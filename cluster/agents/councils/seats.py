@@ -36,6 +36,7 @@ class LocalCouncilMember:
         role: the role that it holds or has claimed, if any.
         descriptions: what the role file says about the council's roles, by their names.
         is_settled: whether it has a seat or knows that it gets none for now. Its agents do not finish before that.
+        waits_for_absent_member: whether it gives an absent member time to come back. A runner has waited already.
     """
 
     name: str
@@ -43,6 +44,7 @@ class LocalCouncilMember:
     role: str | None = None
     descriptions: Mapping[str, CouncilRoleDescription] = field(default_factory=dict)
     is_settled: bool = False
+    waits_for_absent_member: bool = True
 
     @property
     def task_labels(self) -> tuple[str, ...]:
@@ -138,7 +140,7 @@ class CouncilSeatKeeper:
         now = self._clock.monotonic()
         if self._claim is None or self._claim[0] != claim:
             self._claim = claim, now
-        if (left := self._claim[1] + claim.patience_seconds - now) > 0:
+        if self._member.waits_for_absent_member and (left := self._claim[1] + claim.patience_seconds - now) > 0:
             self._report_status_if_new(
                 f"takes the seat of an absent member in {claim.patience_seconds:g} s, unless that comes back"
             )

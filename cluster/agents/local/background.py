@@ -7,9 +7,10 @@ from __future__ import annotations
 import os
 import signal
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import NoReturn
 
 from cluster.agents.copies import find_original_repository, record_folder_identity
 from cluster.agents.home import RepositoryHome
@@ -88,6 +89,11 @@ async def stop_swoosh_up_process(home: RepositoryHome, clock: Clock) -> None:
             raise OSError("`swoosh up` cannot be stopped from here; press Ctrl-C in its terminal") from None
     while home.is_swoosh_up_running and home.up_lock_path.read_text().strip() in (pid, ""):
         await clock.sleep(STOP_POLL_SECONDS)
+
+
+def replace_this_process(command: tuple[str, ...], variables: Mapping[str, str]) -> NoReturn:
+    """Run ``command`` under this process's id, with these further variables."""
+    os.execve(command[0], command, {**os.environ, **variables})
 
 
 def fork_to_background() -> Callable[[Path], None]:

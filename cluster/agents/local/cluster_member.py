@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from cluster.agents.councils.policy.seats import NoSeatAvailable, decide_seat_action
+from cluster.agents.git.branches import SharedBranches
 from cluster.agents.home import ClusterMembershipFile, RepositoryHome, open_cached_clone
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.receipts.registry import read_identities
@@ -133,10 +134,12 @@ class CouncilMemberRunner:
         """
         self._candidates.discard(project)
         try:
-            board = (await Board(client, project).excerpt()).board
+            excerpt = await Board(client, project).excerpt()
         except Rejected:  # it was erased, or this key may not read it
             return False
-        totals = board.totals
+        if excerpt.queue.runners and project not in self.access.projects:  # its runner fills the seats
+            return False
+        board, totals = excerpt.board, excerpt.board.totals
         if board.council is None or 0 < totals.finished >= sum(totals.counts.values()) + totals.removed:
             return False
         if isinstance(decide_seat_action(board.council, client.principal, name, self.role), NoSeatAvailable):
@@ -162,6 +165,13 @@ class CouncilMemberRunner:
         if not (state and (repository := state.projection["Meta"]["Repository"])):
             raise ValueError("the project names no repository, so no agent can work on it")
         home = await open_cached_clone(parse_repository_address(repository), owner=f"{project} {client.principal}")
+        # The files at HEAD show which tools the agents may run, as a user's checkout does.
+        branches, rules = (
+            SharedBranches(home.git_folder, home.remote),
+            (await Board(client, project).excerpt()).board.rules,
+        )
+        if tip := await branches.read_branch_tip(rules.base or await branches.find_default_branch()):
+            await branches.git("update-ref", "--no-deref", "HEAD", tip)
         given_token = self.access.token if isinstance(self.access.token, str) else None
         home.store_cluster_membership(
             ClusterMembershipFile(self.access.endpoints, project), self.access.key, given_token

@@ -16,16 +16,14 @@ from msgspec.structs import replace
 from cluster.agents.checks.running import store_check_timeout
 from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
-from cluster.agents.forges.discovery import TASK_ISSUE_LABEL, find_forge_remote
+from cluster.agents.forges.discovery import find_forge_remote
 from cluster.agents.forges.interface import Forge
 from cluster.agents.forges.policy.polling import compute_poll_interval_seconds
-from cluster.agents.issues.driver import IssueSync
 from cluster.agents.local import project
+from cluster.agents.local.drivers import ProjectDrivers
 from cluster.agents.local.forge_use import ForgeConnector, is_set_by_forge_option
 from cluster.agents.local.sharing import start_sharing_branches_on_remote
-from cluster.agents.merger import Merger
 from cluster.agents.merging.interfaces import CheckFinder, MergeRepository
-from cluster.agents.policy.merging.problems import convert_warning_to_notice
 from cluster.agents.policy.notices import NoticeKind, UserNotice
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.text import format_name_list
@@ -52,8 +50,7 @@ class AcceptedWorkDeliverer:
         self._board = MergerBoardWithMemoryFallback(board.client, board.project, clock)
         self._repository, self._use, self._clock = repository, use, clock
         self._say, self._check_seconds = say, check_seconds
-        self._merger: Merger | None = None
-        self._issues: IssueSync | None = None
+        self._drivers: ProjectDrivers | None = None
         self._rule: Delivery | None = None
         self.has_compared = asyncio.Event()
         """Is set once the board has what people did at the forge before the start, if ``run`` was asked for that."""
@@ -61,16 +58,14 @@ class AcceptedWorkDeliverer:
     @property
     def is_following_blocked(self) -> bool:
         """Return whether the merger currently cannot make the target branch follow the user's branch."""
-        return self._merger is not None and self._merger.is_following_blocked
+        return self._drivers is not None and self._drivers.merger.is_following_blocked
 
     def list_user_notices(self) -> Iterator[UserNotice]:
         """Yield the merger's warnings that the cluster cannot record, and the reasons why issues are not being
         synced.
         """
-        if self._merger:
-            yield from map(convert_warning_to_notice, self._merger.list_unrecorded_warnings())
-        if self._issues:
-            yield from self._issues.list_notices()
+        if self._drivers:
+            yield from self._drivers.list_notices()
         home = self._use.home
         should_follow = exists(home.nodes_folder) or not home.remote  # a colleague's machine needs no token
         if (
@@ -89,7 +84,7 @@ class AcceptedWorkDeliverer:
         store_check_timeout(self._use.home, self._check_seconds)
         while True:
             self._rule, forge = rule, self._get_forge_client(rule)
-            merger = self._merger = Merger(
+            drivers = self._drivers = ProjectDrivers(
                 self._board,
                 self._repository,
                 self._clock,
@@ -99,25 +94,13 @@ class AcceptedWorkDeliverer:
                 reports_events=False,
                 check_finder=check_finder,
             )
-            self._issues = (
-                IssueSync(
-                    self._board,
-                    forge,
-                    self._clock,
-                    self._say,
-                    is_on_base_branch=merger.base_branch.is_task_change_on_base_branch,
-                    label=TASK_ISSUE_LABEL,
-                )
-                if forge
-                else None
-            )
-            if compare_first and self._issues:
-                await self._issues.sync_now()
+            if compare_first:
+                await drivers.sync_issues_now()
             if compare_first and (forge or self._use.options.wanted is False):  # tasks may wait for what is over now
-                await merger.process_pending_work()
+                await drivers.merger.process_pending_work()
             self.has_compared.set()
             changing = asyncio.ensure_future(self._wait_for_rule_change(rule, forge))
-            await run_until_first_ends(changing, merger.run(), *([self._issues.run()] if self._issues else []))
+            await run_until_first_ends(changing, drivers.run())
             rule, compare_first = changing.result(), False
             if warning := format_missing_forge_warning(self._use, rule):
                 self._say(warning)
@@ -126,8 +109,8 @@ class AcceptedWorkDeliverer:
 
     async def publish_final_state_to_forge(self) -> None:
         """Publish the final state of the tasks at the forge, such as a question that an agent has just asked."""
-        if self._issues:
-            await self._issues.sync_now()
+        if self._drivers:
+            await self._drivers.sync_issues_now()
 
     def _get_forge_client(self, rule: Delivery | None) -> Forge | None:
         return self._use.get_client_for_rule(rule) if self._use.home.remote else None

@@ -63,3 +63,18 @@ def get_forge_settings_path(home: RepositoryHome) -> Path:
     It exists once the clone has used a forge, and contains no token.
     """
     return home.folder / "forge.json"
+
+
+def get_runner_marker_path(home: RepositoryHome) -> Path:
+    """Return the path of the marker file which records that this clone has joined its project as a runner."""
+    return home.folder / "runner"
+
+
+def get_service_settings_path(home: RepositoryHome) -> Path:
+    """Return the path of the private file with the options and variables of ``--service``."""
+    return home.folder / "service.json"
+
+
+def get_caches_cleared_path(home: RepositoryHome) -> Path:
+    """Return the path of the marker file whose time says when a runner or service has last cleared its caches."""
+    return home.folder / "caches-cleared"

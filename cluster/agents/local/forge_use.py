@@ -14,6 +14,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.forges import discovery
 from cluster.agents.forges.address import parse_remote_url
 from cluster.agents.forges.discovery import ForgeConnection, GitRemote
@@ -23,7 +24,7 @@ from cluster.agents.forges.tokens import HostChosenBy, TokenFinder, hide_forge_t
 from cluster.agents.git.remote import GitRemoteUnavailable
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.local.files import get_forge_settings_path
+from cluster.agents.local.files import get_forge_settings_path, get_service_settings_path
 from cluster.agents.local.records import try_read_board
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import replace_file_atomically
@@ -70,6 +71,8 @@ class ForgeConnector:
     def __init__(self, home: RepositoryHome, options: ForgeOptions, clock: Clock) -> None:
         self.home, self.options, self._clock = home, options, clock
         self.connection: ForgeConnection | None = None
+        self.user: str | None = None
+        """The account of the token, once its rights have been checked."""
         self.why_not: Exception | None = None
         """Why the last attempt to connect has failed."""
         self.remote_to_share: str | None = None
@@ -123,12 +126,25 @@ class ForgeConnector:
             One of ``FORGE_SETUP_ERRORS``.
         """
         connection = await self._connect_to_remote_forge(await self._find_forge_remote(base), None)
+        return connection, await self._verify_access(connection, base)
+
+    async def recheck_forge_access(self, base: str) -> None:
+        """Repeat ``check_forge_access``, but keep the connection that the drivers are using."""
+        await (self._verify_access(self.connection, base) if self.connection else self.check_forge_access(base))
+
+    def require_token_file(self) -> None:
+        """Raise a ValueError unless the token is in a file, where a service finds it at each start."""
+        if not ((file := self._choose_token_file()) and is_file(file)):
+            raise ValueError("--service needs the forge's token in a file; name one with --forge-token-file")
+
+    async def _verify_access(self, connection: ForgeConnection, base: str) -> ForgeRepository:
         try:
             repository = await discovery.verify_token_permissions(connection)
         except TokenRefused as error:
             raise TokenRefused(f"{error} It came from {connection.token_origin}.", error.wait_seconds) from None
+        self.user = repository.user or None
         await discovery.check_push_access(connection, base, self._clock)
-        return connection, repository
+        return repository
 
     async def reconnect_if_known(self) -> None:
         """Reconnect if this clone has used a forge before. Connecting hides the token from agents, and lets git use
@@ -174,6 +190,8 @@ class ForgeConnector:
         known, api = self._remembered, self.options.api
         if known and not api:
             kind, api = known.kind, known.api
+        if (file := self._choose_token_file()) and not exists(file):
+            FORGE_CREDENTIALS.files.add(file)  # sandboxes hide it once it is back
         self._tokens = self._tokens or TokenFinder(self._choose_token_file(), self._clock)
         self.connection = await discovery.connect_to_forge(
             remote, kind, api, self._tokens, HostChosenBy.USER, self._clock
@@ -182,9 +200,15 @@ class ForgeConnector:
         return self.connection
 
     def _choose_token_file(self) -> Path | None:
-        """Return the token file that the user names now, or else the one named earlier if it still exists."""
+        """Return the token file that the user names now, or else the one named earlier if it still exists.
+
+        A service has no other source of tokens, so it waits for a missing file to come back.
+        """
         earlier = Path(self._remembered.token_file) if self._remembered and self._remembered.token_file else None
-        return self.options.token_file or (earlier if earlier and is_file(earlier) else None)
+        return self.options.token_file or (earlier if earlier and self._is_worth_remembering(earlier) else None)
+
+    def _is_worth_remembering(self, token_file: Path) -> bool:
+        return is_file(token_file) or (not exists(token_file) and exists(get_service_settings_path(self.home)))
 
     async def _save_settings(self, remote: GitRemote, kind: ForgeKind) -> None:
         file, known = self._choose_token_file(), self._remembered
@@ -192,7 +216,7 @@ class ForgeConnector:
             parse_remote_url(await remote.url()).web_origin,
             kind,
             self.connection.address.api if self.connection else self.options.api or (known.api if known else None),
-            str(file.absolute()) if file and is_file(file) else None,
+            str(file.absolute()) if file and self._is_worth_remembering(file) else None,
         )
         if found != known:
             self.home.folder.mkdir(mode=0o700, exist_ok=True)

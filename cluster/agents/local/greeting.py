@@ -17,6 +17,7 @@ from cluster.agents.local.files import get_up_log_path
 from cluster.agents.local.teams import AgentOptions
 from cluster.agents.policy.reports.report import AWAIT_REBUILD_WARNING
 from cluster.agents.policy.rules import compute_reviewer_count
+from cluster.agents.policy.startup.start import RunMode
 from cluster.agents.policy.status.usage import format_budget_limit
 from cluster.agents.policy.text import format_count_with_noun
 from cluster.agents.take.manual_merge import build_manual_merge_advice
@@ -35,7 +36,7 @@ async def build_ready_message(
     page: str,
     forge: str | None = None,
     *,
-    detached: bool,
+    mode: RunMode,
     runs_nodes: bool,
 ) -> list[str]:
     """Return lines that say where the work goes, and which commands the user needs next.
@@ -81,7 +82,9 @@ async def build_ready_message(
     lines += await format_other_branch_warning(home, rules)
     if home.top != home.git_folder and not await does_git_command_succeed(home.top, "diff", "--quiet", "HEAD"):
         lines.append("Not all of your changes are committed. Agents see only what is committed.")
-    if detached:
+    if mode is RunMode.SERVICE_SETUP:
+        return lines
+    if mode is RunMode.DETACHED:
         lines.append(f"Log:          {get_up_log_path(home)}")
         lines.append(f"It goes on in the background. In {home.top}, type `swoosh report` or `swoosh stop`.")
         return lines if rules.check else [*lines, "Nothing will be tested, because the project has no check."]

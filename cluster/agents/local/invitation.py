@@ -11,6 +11,7 @@ from typing import Annotated
 
 import msgspec
 
+from cluster.agents.local.runner_project import ONLY_ADMINS_INVITE
 from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.policy.startup.start import ProjectRights
 from cluster.agents.receipts.registry import propose_with_certificate
@@ -31,7 +32,7 @@ _ROLES_BY_RIGHTS = {
 KEY_SEED_BYTES = 32
 
 
-class InvitationToken(msgspec.Struct, frozen=True, array_like=True):
+class InvitationToken(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     """Holds everything that a machine needs to join.
 
     ``seed`` is the private key, and ``repository`` is the remote that machines share.
@@ -46,6 +47,7 @@ class InvitationToken(msgspec.Struct, frozen=True, array_like=True):
     repository: str
     cluster_id: str
     endpoints: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
+    is_for_runner: bool = False
 
     def __repr__(self) -> str:
         return f"<invitation for {self.name}>"
@@ -78,6 +80,13 @@ class InvitationToken(msgspec.Struct, frozen=True, array_like=True):
         return INVITATION_PREFIX + base64.urlsafe_b64encode(msgspec.msgpack.encode(self)).decode().rstrip("=")
 
     @property
+    def suggested_options(self) -> str:
+        """Return the usual options of `swoosh up` for whoever joins."""
+        if self.is_for_runner:
+            return "--forge --forge-token-file token --council --agent claude --service"
+        return "--agent claude"
+
+    @property
     def private_key(self) -> Key:
         """Return the invitation's private key, which can sign only the step that accepts the invitation."""
         return Key.from_seed(self.seed)
@@ -105,7 +114,7 @@ async def issue_invitation(client: Client, invitation: InvitationToken, valid_ms
     step = partial(client.propose, "INVITATION_ISSUED", inputs=inputs, on_stale="resubmit")
     outcome = await propose_with_certificate(client, key, invitation.identity, step)
     if isinstance(outcome, Refused) and outcome.code == Code.NOT_AUTHORISED:
-        raise ValueError("only an admin can invite; ask whoever runs the cluster, or give an admin's key with --key")
+        raise ValueError(ONLY_ADMINS_INVITE)
     if isinstance(outcome, Refused):
         raise ValueError(explain_unaccepted_step(outcome))
     if not isinstance(outcome, Accepted):

@@ -12,11 +12,15 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
+from cluster.agents.forges.discovery import GitRemote, connect_to_forge, verify_token_permissions
+from cluster.agents.forges.tokens import HostChosenBy, TokenFinder
 from cluster.agents.git.command import GitError, run_git_in_folder
 from cluster.agents.home import ClusterMembershipFile, RepositoryHome, find_repository_home
 from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called_by_agent
-from cluster.agents.local.files import get_check_disabled_marker_path
+from cluster.agents.local.files import get_check_disabled_marker_path, get_runner_marker_path
+from cluster.agents.local.forge_use import FORGE_SETUP_ERRORS, ForgeOptions
 from cluster.agents.local.invitation import InvitationToken
 from cluster.agents.local.membership import (
     detach_copy_from_original,
@@ -32,7 +36,7 @@ from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists
 from swoosh import delegation
-from swoosh.client import Accepted, Client, ClientError, Key, Policy, Refused, Rejected, Unavailable
+from swoosh.client import Accepted, Board, Client, ClientError, Key, Policy, Refused, Rejected, Unavailable
 from swoosh.client.pins import extract_pin, strip_pin
 from swoosh.outcome import CLUSTER_CONDITION_CODES, Code
 
@@ -41,7 +45,7 @@ LAG_SECONDS, LAG_TRIES = 0.5, 10
 
 
 async def find_or_clone_repository(
-    folder: Path, invitation: InvitationToken, say: Callable[[str], None]
+    folder: Path, invitation: InvitationToken, forge: ForgeOptions, clock: Clock, say: Callable[[str], None]
 ) -> RepositoryHome:
     """Return the repository that contains ``folder``.
 
@@ -56,12 +60,30 @@ async def find_or_clone_repository(
     if not exists(clone / ".git"):
         say(f"Cloning {invitation.repository} into {clone}.")
         try:
-            await run_git_in_folder(folder, "clone", "--quiet", "--", invitation.repository, clone.name)
-        except GitError as error:
+            await _clone(invitation.repository, clone, forge, clock)
+        except FORGE_SETUP_ERRORS as error:
             raise GitError(
-                f"{error}\nThe invitation is still unused. Clone the repository yourself, and run this command in it."
+                f"{error}\nThe invitation is still unused. Name a token that may read the repository with "
+                "--forge-token-file, or clone it yourself and run this command in it."
             ) from None
     return await find_repository_home(clone)
+
+
+async def _clone(address: str, clone: Path, forge: ForgeOptions, clock: Clock) -> None:
+    """Clone a repository. If that fails and the options name a forge, use its token, which git does not store."""
+    cloning = ("clone", "--quiet", "--", address, str(clone))
+    try:
+        await run_git_in_folder(clone.parent, *cloning)
+    except GitError:
+        if not (forge.wanted or forge.token_file):
+            raise
+        with TemporaryDirectory() as name:  # a login belongs to a repository with that remote
+            remote, tokens = GitRemote(Path(name), "origin"), TokenFinder(forge.token_file, clock)
+            await run_git_in_folder(remote.git_folder, "init", "--quiet", "--bare")
+            await run_git_in_folder(remote.git_folder, "config", "remote.origin.url", address)
+            connection = await connect_to_forge(remote, None, forge.api, tokens, HostChosenBy.USER, clock)
+            await verify_token_permissions(connection)
+            await run_git_in_folder(remote.git_folder, *cloning)
 
 
 async def join_by_invitation(
@@ -85,8 +107,15 @@ async def join_by_invitation(
         async with Client(invitation.endpoints, key=key, cluster_id=invitation.cluster_id, policy=policy) as client:
             await _wait_until_token_accepted(client, invitation.project, clock)
             home.record_admin_keys(await list_admin_keys(client))
+            runners = (await Board(client, invitation.project).excerpt()).queue.runners
         await run_git_in_folder(home.top, "config", "swoosh.remote", remote)
-        get_check_disabled_marker_path(home).touch()  # whether the project has a check is not for this machine to guess
+        if invitation.is_for_runner:
+            get_runner_marker_path(home).touch()
+        else:
+            get_runner_marker_path(home).unlink(missing_ok=True)
+        is_further_runner = runners and runners.has_served and key.principal not in runners.machines
+        if is_further_runner or not invitation.is_for_runner:
+            get_check_disabled_marker_path(home).touch()  # whether the project has a check is not for it to guess
         home.prepare_key_replacement(new_key=key)
         detach_copy_from_original(home)
         home.store_cluster_membership(ClusterMembershipFile(invitation.endpoints, invitation.project), key)

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from cluster.agents.connecting import are_own_nodes_stopped
 from cluster.agents.copies import find_original_repository, raise_if_copy_uses_original_cluster, record_folder_identity
 from cluster.agents.home import ClusterMembershipFile, RepositoryHome
+from cluster.agents.local.files import get_runner_marker_path
 from cluster.agents.local.node_ports import (
     choose_base_port,
     find_ports_in_use,
@@ -128,6 +129,8 @@ async def join_cluster(
             "choose another name with --project"
         )
     detach_copy_from_original(home)
+    if project != earlier.project:
+        get_runner_marker_path(home).unlink(missing_ok=True)
     home.store_cluster_membership(membership, wanted.key)
     home.record_admin_keys(admins)
     if wanted.key_file and is_file(wanted.key_file) and not wanted.key_file.resolve().is_relative_to(home.folder):

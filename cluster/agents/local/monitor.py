@@ -24,7 +24,6 @@ from cluster.agents.policy.reports.report import RunRecord, RunState
 from cluster.agents.policy.views.source import LocalAgent
 from cluster.agents.runner.status import AgentActivity, AgentStatus
 from cluster.runtime.clock import Clock, run_with_timeout
-from cluster.runtime.paths import exists
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, ClientError, Unavailable
 from swoosh.hlc import format_timestamp
@@ -57,8 +56,6 @@ class RunLog:
     ) -> None:
         self.only_milestones = only_milestones
         self.path, self._display, self._clock = get_up_log_path(home), display, clock
-        if exists(self.path) and self.path.stat().st_size > LOG_BYTES_MAX:
-            self.path.replace(self.path.with_suffix(".log.1"))
 
     def say(self, text: str, *, shown: str | None = None) -> None:
         """Display ``text`` and append it to the log file.
@@ -73,7 +70,10 @@ class RunLog:
         (self.write_to_file if self.only_milestones else self.say)(text)
 
     def write_to_file(self, text: str) -> None:
-        """Append a message to the log file without displaying it."""
+        """Append a message to the log file without displaying it. A full log becomes the previous one."""
+        with suppress(OSError):
+            if self.path.stat().st_size > LOG_BYTES_MAX:
+                self.path.replace(self.path.with_suffix(".log.1"))
         with suppress(OSError), self.path.open("a", encoding="utf-8") as file:
             file.write(f"{format_timestamp(self._clock.wall_us() // 1000)[:19]}Z {replace_unprintable(text)}\n")
 
@@ -114,6 +114,14 @@ class RunMonitor:
             self._recorded_agents[new.name] = new
         elif not (old and old.is_halted and new.activity is AgentActivity.STOPPED):
             self._recorded_agents[new.name] = dataclasses.replace(new, detail="")  # no write for each tool call
+
+    def list_agents(self) -> list[LocalAgent]:
+        """List the agents, with the reasons why any of them are halted."""
+        return list(self._recorded_agents.values())
+
+    def forget_agents(self) -> None:
+        """Forget the agents, because they have ended and another runner has taken over."""
+        self._agents, self._recorded_agents = {}, {}
 
     def replace_startup_warnings(self, warnings: tuple[str, ...]) -> None:
         """Replace the warnings that the report repeats, because a later trial run has outdated them."""

@@ -30,9 +30,6 @@ class AgentOptions:
     ``worker`` and ``reviewer`` are values such as ``claude --model opus``.
 
     In a council, ``by_role`` has the roles with another agent than ``worker``. None leaves a role to another process.
-
-    Raises:
-        ValueError: one of them is unknown or not installed.
     """
 
     worker: str
@@ -47,7 +44,8 @@ class AgentOptions:
     evidence: EvidenceMode = EvidenceMode.ON
     by_role: Mapping[str, str | None] = field(default_factory=dict)
 
-    def __post_init__(self) -> None:
+    def require_installed(self) -> None:
+        """Raise a ValueError if one of the agents is unknown or not installed."""
         for spec in self._distinct_agent_specs:
             create_adapter(spec)
 

@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shlex
 import traceback
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -29,11 +30,12 @@ from cluster.agents.local.awake import keep_machine_awake
 from cluster.agents.local.background import hold_swoosh_up_lock, raise_if_called_by_agent
 from cluster.agents.local.brief_sync import BriefSync
 from cluster.agents.local.check_adoption import CheckAdopter
+from cluster.agents.local.cleaning.periodic import clean_periodically, keep_checkout_current
 from cluster.agents.local.council import CouncilOptions, apply_council_options
 from cluster.agents.local.databases import prepare_for_workspaces
 from cluster.agents.local.delivery import AcceptedWorkDeliverer, apply_delivery_options, format_missing_forge_warning
-from cluster.agents.local.files import get_check_disabled_marker_path
-from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions
+from cluster.agents.local.files import get_check_disabled_marker_path, get_runner_marker_path
+from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions, is_set_by_forge_option
 from cluster.agents.local.greeting import build_ready_message
 from cluster.agents.local.membership import (
     START_TIMEOUT_SECONDS,
@@ -49,6 +51,8 @@ from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.local.records import build_report_from_record, load_run_record, read_last_base_branch
 from cluster.agents.local.remote import explain_why_remote_unreadable, wait_for_remote
+from cluster.agents.local.runner_health import RunnerChecker, report_failure_if_runner
+from cluster.agents.local.runner_lease import RunnerLease
 from cluster.agents.local.server import ServerOperations
 from cluster.agents.local.sharing import start_sharing_branches_on_remote
 from cluster.agents.local.supervisor import ServiceFailed
@@ -74,7 +78,7 @@ from cluster.agents.policy.plans.goals import NewGoal, describe_goal_status
 from cluster.agents.policy.reports.notifications import prepend_run_ended_event, prepend_run_failed_event
 from cluster.agents.policy.reports.report import RunRecord, RunReport, RunState
 from cluster.agents.policy.rules import CHECK_SECONDS, NOTIFY_URLS_VARIABLE, BoardRuleOptions, apply_rule_options
-from cluster.agents.policy.startup.start import StartupBoardOptions, StartupDecision, decide_startup
+from cluster.agents.policy.startup.start import RunMode, StartupBoardOptions, StartupDecision, decide_startup
 from cluster.agents.policy.status.briefs import BriefStatus, list_brief_statuses
 from cluster.agents.policy.status.usage import format_money_only_budget_warning
 from cluster.agents.runner.pool import PoolOptions, SingleGoalRestriction
@@ -94,7 +98,8 @@ from cluster.shhh.process_scanner import PROCESS_SCANNER
 from swoosh.board_council import BoardCouncil
 from swoosh.budgets import format_utc_day
 from swoosh.client import Board, Client, ClientError, Policy
-from swoosh.state import TaskRules, TaskState
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.state import Budget, MergeQueue, TaskRules, TaskState
 
 TARGET_POLL_SECONDS = 1.0
 EXPECTED_ERRORS = (RepositoryError, ServiceFailed, OSError, ValueError)
@@ -119,7 +124,7 @@ class UpOptions:
     cluster: LocalClusterOptions | ClusterJoinOptions
     agents: AgentOptions | None = None
     sandbox: SandboxMode | None = None
-    detached: bool = False
+    mode: RunMode = RunMode.FOREGROUND
     page_port: int | None = None
     on_terminal: bool = False
     notify: Sequence[str] = field(default=(), repr=False)
@@ -134,6 +139,16 @@ class UpOptions:
     auto_accept: bool = False
     only_milestones: bool = False
     workspaces: WorkspaceOptions = field(default_factory=WorkspaceOptions)
+    ask_day_budget: Callable[[], Awaitable[Budget]] | None = None
+
+    def list_options_for_restart(self) -> tuple[str, ...]:
+        """List the options that no later run remembers by itself, except for the secret URLs of ``notify``."""
+        words = list(self.agents.to_command_line(self.sandbox) if self.agents else ())
+        words += [word for plan in self.plans if plan != self.brief for word in ("--tasks", str(plan.absolute()))]
+        words += ["--tag", self.tag] if self.tag else []
+        words += ["--check-timeout", f"{self.check_seconds:g}"] if self.check_seconds != CHECK_SECONDS else []
+        hosts = self.cluster.hosts if isinstance(self.cluster, LocalClusterOptions) else ()
+        return (*words, *(word for host in hosts for word in ("--allow-host", host)))
 
 
 async def run_swoosh_up(
@@ -146,6 +161,19 @@ async def run_swoosh_up(
     Raises:
         One of ``EXPECTED_ERRORS``, or a ClientError: the start failed. A later error is in the report.
     """
+    try:
+        report = await _run(request, server, display, clock)
+    except EXPECTED_ERRORS as error:
+        await report_failure_if_runner(request.repository, str(error))
+        raise
+    if report and report.error:
+        await report_failure_if_runner(request.repository, report.error)
+    return report
+
+
+async def _run(request: UpOptions, server: ServerOperations, display: RunDisplay, clock: Clock) -> RunReport | None:
+    if request.agents and request.mode is not RunMode.SERVICE:
+        request.agents.require_installed()
     os.environ.pop(NOTIFY_URLS_VARIABLE, None)  # no program that this one starts may inherit it
     await require_supported_git()
     home = await find_repository_home(request.repository)
@@ -161,8 +189,10 @@ async def run_swoosh_up(
     default = get_default_sandbox_mode(
         has_adapter=agents is not None, allows_commands=bool(agents and agents.allows_commands)
     )
-    sandbox = await choose_sandbox_mode(request.sandbox, default, on_sandbox.append)
-    on_agents = await agents.check_readiness(home, sandbox, clock) if agents else []
+    sandbox, on_agents = request.sandbox or default, list[str]()
+    if not _tries_tools_after_start(request, home):
+        sandbox = await choose_sandbox_mode(request.sandbox, default, on_sandbox.append)
+        on_agents = await agents.check_readiness(home, sandbox, clock) if agents else []
     with hold_swoosh_up_lock(home):
         log, own = _StartupLog(home, display, clock, only_milestones=request.only_milestones), request.cluster
         for text in (*plans.describe_parsing(), *on_agents):
@@ -174,6 +204,8 @@ async def run_swoosh_up(
         await prepare_for_workspaces(home, request.workspaces, clock, log.log_and_keep_warning, request.confirm)
         forget_interference(home)
         forge = ForgeConnector(home, request.forge, clock)
+        if request.mode is RunMode.SERVICE_SETUP and request.forge.wanted:
+            forge.require_token_file()
         await forge.prepare_forge_for_startup(request.rules.base or read_last_base_branch(home) or base, log.say)
         home = forge.home
         if isinstance(own, ClusterJoinOptions):
@@ -204,11 +236,18 @@ async def run_swoosh_up(
                     raise
                 if preparing.cancelled():
                     return None
-                record = await run.run_components(preparing.result(), stopped, running)
-                await run.send_run_ended_notification(record.error, stopped, list_brief_statuses(record.board))
+                record = preparing.result()
+                if request.mode is not RunMode.SERVICE_SETUP:
+                    record = await run.run_components(record, stopped, running)
+                    await run.send_run_ended_notification(record.error, stopped, list_brief_statuses(record.board))
         finally:
             await cancel_and_wait(running)
     return await build_report_from_record(forge.home, record, record.as_of_ms, cluster_answers=nodes is None)
+
+
+def _tries_tools_after_start(request: UpOptions, home: RepositoryHome) -> bool:
+    """Return whether this is a runner's service, which starts even if no agent can, so that the issues say why."""
+    return request.mode is RunMode.SERVICE and exists(get_runner_marker_path(home))
 
 
 class _StartupLog(RunLog):
@@ -247,6 +286,11 @@ class _SwooshUpRun:
     """Counts the merged tasks whose work was searched for tests at the start."""
     unseen: UncommittedFileFinder = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
+    tools_work: asyncio.Event = field(default_factory=asyncio.Event)
+
+    @property
+    def is_runner(self) -> bool:
+        return self.start.merges and exists(get_runner_marker_path(self.home))
 
     @property
     def home(self) -> RepositoryHome:
@@ -284,11 +328,18 @@ class _SwooshUpRun:
                 say(await project.describe_move_to_new_base(home, board, tried.rules.base))
             else:
                 await project.raise_if_target_ahead_of_new_base(home, stored, tried.rules.base)
-        if start.tries_rules and self.remote_is_usable.is_set():
+        if is_first_runner := self.is_runner and await self._is_setup_of_first_runner(stored):
+            tried = RulesAfterTrialRun(await self._add_day_budget(tried.rules))
+        if start.tries_rules:
             before = await board.read()
-            self.searched_merges = before.count_in(TaskState.MERGED)
-            trials = replace(self.trials, has_untrusted_work=has_merged_untrusted_work(before.tasks))
-            tried = await trials.complete_and_try_rules(tried.rules, start)
+            if self.remote_is_usable.is_set() or self.request.mode is RunMode.SERVICE:
+                self.searched_merges = before.count_in(TaskState.MERGED)
+            if self.remote_is_usable.is_set() and not _tries_tools_after_start(self.request, home):
+                keeps_check = self.request.mode is RunMode.SERVICE or (self.is_runner and not is_first_runner)
+                trials = replace(self.trials, has_untrusted_work=has_merged_untrusted_work(before.tasks))
+                tried = await trials.complete_and_try_rules(
+                    tried.rules, replace(start, finds_check=False) if keeps_check else start
+                )
         await project.store_project_rules(board, start.rights, stored, tried.rules)
         council = self.request.council if start.rights.may_merge else CouncilOptions()
         await apply_council_options(board, council, agents.by_role if agents else (), say)
@@ -310,24 +361,10 @@ class _SwooshUpRun:
             agents.require_usable_for_council(seen.council, only_plans=self.request.plan_only is not None)
         self.unseen = UncommittedFileFinder(home, resolve_start_folder(home, self.request.repository), say)
         await self.unseen.warn_of_uncommitted_files(seen)
-        url = build_page_url(self.page_port)
-        with_token = build_page_url(self.page_port, load_or_create_token(home)) if self.request.on_terminal else url
-        lines = await build_ready_message(
-            home,
-            seen,
-            queue,
-            agents,
-            self.sandbox,
-            url,
-            self.forge.url,
-            detached=self.request.detached,
-            runs_nodes=bool(self.nodes),
-        )
-        for line in () if self.request.plan_only else lines:
-            if url in line:
-                say(line, shown=line.replace(url, with_token))
-            else:
-                self.log.say_routine(line)
+        if self.request.mode is RunMode.SERVICE:
+            say(f"The service for {board.project} has started.")
+        elif not self.request.plan_only:
+            await self._print_ready_message(seen, queue)
         last_run = load_run_record(home) if self.request.plan_only else None
         return RunRecord(
             project=board.project,
@@ -340,6 +377,48 @@ class _SwooshUpRun:
             warnings=(*self.log.warnings, *tried.warnings),
             check_suggestion=tried.check_suggestion,
         )
+
+    async def _print_ready_message(self, seen: BoardSnapshot, queue: MergeQueue) -> None:
+        url = build_page_url(self.page_port)
+        with_token = (
+            build_page_url(self.page_port, load_or_create_token(self.home)) if self.request.on_terminal else url
+        )
+        lines = await build_ready_message(
+            self.home,
+            seen,
+            queue,
+            self.request.agents,
+            self.sandbox,
+            url,
+            self.forge.url,
+            mode=self.request.mode,
+            runs_nodes=bool(self.nodes),
+        )
+        for line in lines:
+            if url in line:
+                self.log.say(line, shown=line.replace(url, with_token))
+            else:
+                self.log.say_routine(line)
+
+    async def _is_setup_of_first_runner(self, rules: TaskRules) -> bool:
+        """Return whether a person starts a runner for a project that no runner has served yet."""
+        runners = (await self.board.excerpt()).queue.runners
+        was_served = rules.base and runners and runners.has_served
+        return self.request.mode is not RunMode.SERVICE and not was_served
+
+    async def _add_day_budget(self, rules: TaskRules) -> TaskRules:
+        """Ask for a daily budget unless the user has chosen one, since nobody watches a runner."""
+        if rules.day_budget or self.request.rules.day_budget is not None:
+            return rules
+        if self.request.ask_day_budget is None:
+            self.log.log_and_keep_warning(
+                f"The project has no daily budget. To set one, type in {self.home.top}: swoosh budget --day 20usd"
+            )
+            return rules
+        budget = await self.request.ask_day_budget()
+        if warning := format_money_only_budget_warning(budget):
+            self.log.say(warning)
+        return apply_rule_options(BoardRuleOptions(day_budget=budget), rules, base=rules.base, target=rules.target)
 
     async def _start_following_brief(self) -> None:
         request, board = self.request, self.board
@@ -383,6 +462,10 @@ class _SwooshUpRun:
         """
         say, must_end = self.log.say, bool(self.request.agents and self.request.agents.until_done)
         rules = await apply_delivery_options(self.board, self.forge, say)
+        if self.request.mode is RunMode.SERVICE_SETUP:
+            must_end = True
+            if self.start.merges and is_set_by_forge_option(rules.delivery or None):
+                self.forge.require_token_file()
         if self.start.rights.may_merge and (
             warning := format_missing_forge_warning(self.forge, rules.delivery or None)
         ):
@@ -411,35 +494,87 @@ class _SwooshUpRun:
         )
         monitor = RunMonitor(home, board, record, self.log, self.clock, partial(self._collect_notices, deliverer))
         self.page.notices = monitor.list_current_notices
-        parts: list[Awaitable[object]] = [
-            monitor.report_board_changes(),
-            monitor.refresh_periodically(self.display),
-            self._keep_awake_and_signal_start(monitor),
-        ]
-        workspaces = WorkspaceFactory(home, self.clock, self.sandbox)
-        if self.start.merges:
-            parts[:0] = [
-                self.plans.run(board, self.log.say, self._log_and_describe_error),
-                self.unseen.watch_board(board, self.clock),
-                self._run_work_delivery(deliverer, record.rules, monitor),
-                self._serve_council(workspaces, record.rules, deliverer),
-            ]
-        if self.brief:
-            parts.insert(0, self.brief.run(board, self.log.say))
+        work = partial(self._do_work, monitor, deliverer)
+        parts: list[Awaitable[object]] = [monitor.report_board_changes(), monitor.refresh_periodically(self.display)]
+        if not _tries_tools_after_start(self.request, home):
+            self.tools_work.set()
+        parts.insert(0, self._serve_as_runner(monitor, work) if self.is_runner else work(record.rules))
+        parts.append(self._keep_awake_and_signal_start(monitor))
+        if self.is_runner or self.request.mode is RunMode.SERVICE:
+            parts.append(clean_periodically(home, board, self.clock, self.log.say))
         if not self.remote_is_usable.is_set():
             parts.append(self._wait_for_remote())
         if agents:
-            parts.insert(0, self._run_agents(agents, record.rules, monitor, deliverer))
             stopped.add_done_callback(self._announce_shutdown)
-        elif home.remote:  # the agents bring their own
-            parts.append(SubmissionPusher(board, GitRepository(workspaces), self.clock, self.log.say).run())
-        if self.request.notify:
-            parts.insert(0, self._run_notifier(monitor))
         try:
             await run_until_first_ends_then_cancel_in_order(*parts, *map(asyncio.shield, running))
         except Exception as error:  # whatever it is, the report must tell it in the morning
             return await monitor.record_end_of_run(RunState.FAILED, self._log_and_describe_error(error))
         return await monitor.record_end_of_run(RunState.STOPPED if stopped.done() else RunState.DONE, None)
+
+    async def _do_work(self, monitor: RunMonitor, deliverer: AcceptedWorkDeliverer, rules: TaskRules) -> None:
+        """Run the agents and the project's drivers, until one of them ends."""
+        board, say, workspaces = self.board, self.log.say, WorkspaceFactory(self.home, self.clock, self.sandbox)
+        parts: list[Awaitable[object]] = [self._run_notifier(monitor)] if self.request.notify else []
+        if self.request.agents:
+            parts.append(self._run_agents(self.request.agents, rules, monitor, deliverer))
+        elif self.home.remote:  # the agents bring their own
+            parts.append(SubmissionPusher(board, GitRepository(workspaces), self.clock, say).run())
+        if self.brief:
+            parts.append(self.brief.run(board, say))
+        if self.start.merges:
+            parts += [
+                self.plans.run(board, say, self._log_and_describe_error),
+                self.unseen.watch_board(board, self.clock),
+                self._run_work_delivery(deliverer, rules, monitor),
+                self._serve_council(workspaces, rules, deliverer),
+            ]
+        await run_until_first_ends_then_cancel_in_order(*parts, asyncio.Event().wait())
+
+    async def _serve_as_runner(self, monitor: RunMonitor, work: Callable[[TaskRules], Awaitable[None]]) -> None:
+        """Do the ``work`` while this runner is active, and otherwise stand by."""
+        home, board, request, say = self.home, self.board, self.request, self.log.say
+        checker = RunnerChecker(
+            board,
+            self.forge,
+            GitRepository(WorkspaceFactory(home, self.clock, self.sandbox)),
+            request.agents.require_installed if request.agents else lambda: None,
+            self._try_tools,
+            monitor.list_agents,
+            lambda: monitor.list_current_notices() if lease.active.is_set() else (),
+            self.clock,
+            say,
+            self.tools_work,
+        )
+        options = (*request.list_options_for_restart(), *["--service"] * (request.mode is RunMode.SERVICE))
+        lease: RunnerLease = RunnerLease(
+            board, checker, shlex.join(("swoosh", "up", str(home.top), *options)), self.clock, say
+        )
+
+        async def work_with_current_rules() -> None:
+            seen = (await board.excerpt()).board
+            self.council = seen.council
+            try:
+                await work(seen.rules)
+            finally:
+                if lease.standing_by.is_set():
+                    monitor.forget_agents()
+
+        await run_until_first_ends_then_cancel_in_order(
+            lease.run_while_active(work_with_current_rules),
+            lease.run(),
+            checker.run(),
+            keep_checkout_current(home, board, self.clock),
+        )
+
+    async def _try_tools(self) -> None:
+        """Try the sandbox, the agents and the project's setup, as any other start does before it is ready."""
+        await choose_sandbox_mode(self.sandbox, self.sandbox, self.log.say)
+        if self.request.agents:
+            await self.request.agents.check_readiness(self.home, self.sandbox, self.clock)
+        await self.remote_is_usable.wait()
+        rules = (await self.board.excerpt()).board.rules
+        await self.trials.complete_and_try_rules(rules, replace(self.start, finds_check=False))
 
     def _collect_notices(self, deliverer: AcceptedWorkDeliverer) -> list[UserNotice]:
         own = [*self.notices.values(), *(self.nodes.notices.values() if self.nodes else ())]
@@ -525,6 +660,7 @@ class _SwooshUpRun:
         self, workspaces: WorkspaceFactory, rules: TaskRules, deliverer: AcceptedWorkDeliverer
     ) -> None:
         """Drive the project's council, if it has one. Its first scan and plan include the user's newest commits."""
+        await self.tools_work.wait()  # or it would record a failed trial run, which only a new commit repeats
         if self.council:
             with suppress(RepositoryError):  # the council's driver reports that itself
                 await self._wait_until_target_follows(rules, deliverer)
@@ -543,7 +679,9 @@ class _SwooshUpRun:
         them. With ``--until-done``, also wait until the board has the latest changes from the forge.
         """
         await self.remote_is_usable.wait()
+        await self.tools_work.wait()
         teams = agents.build_teams(self.home, rules.approvals, self.clock, self.council)
+        teams = [replace(team, waits_for_absent_member=not self.is_runner) for team in teams]
         options = replace(agents.pool_options, check_seconds=self.request.check_seconds)
         if goal := self.request.plan_only:  # no merger runs, so the user's newest commits are merged for the planner
             commit = await compute_start_commit(WorkspaceFactory(self.home, self.clock, self.sandbox), rules)
@@ -573,7 +711,7 @@ class _SwooshUpRun:
         """
         awake = [asyncio.ensure_future(keep_machine_awake(self.log.say_routine))] if self.request.agents else []
         try:
-            if awake and self.remote_is_usable.is_set():
+            if awake and self.remote_is_usable.is_set() and not self.is_runner:
                 await monitor.agents_started.wait()
             self.display.started(self.log.path)
             await asyncio.Event().wait()

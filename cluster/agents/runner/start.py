@@ -62,6 +62,7 @@ class AgentTeam:
     name: str | None = None
     seat: str | None = None
     uses_home_key: bool = False
+    waits_for_absent_member: bool = True
 
 
 async def run_agents(
@@ -178,7 +179,8 @@ class _TeamStarter:
         if team.role is AttemptRole.REVIEW:
             raise ValueError("the project has a council, whose members both work and review; leave out --review")
         own, client = await self._join_as_council_member(team)
-        member, project = LocalCouncilMember(own.public_name, team.seat), self.home.read_membership().project
+        member = LocalCouncilMember(own.public_name, team.seat, waits_for_absent_member=team.waits_for_absent_member)
+        project = self.home.read_membership().project
         board = Board(client, project, pool.shared.view.board)
         self.seat_keepers.append(
             CouncilSeatKeeper(member, board, pool.clock, pool.say, pool.shared.handle_council_role_change)

@@ -8,6 +8,7 @@ import msgspec
 
 from swoosh.state.base import StateValue
 from swoosh.state.board.following import Following
+from swoosh.state.board.runners import Runners
 
 
 class CheckPurpose(StrEnum):
@@ -136,3 +137,5 @@ class MergeQueue(StateValue, frozen=True):
     """Up to 24 warnings from MERGE_WARNING_RAISED, newest last. Missing if there are none. Since statechart 6."""
     following: Following | msgspec.UnsetType = msgspec.UNSET
     """How the target follows the user's branch, since statechart 6. While it is missing, its version is 0."""
+    runners: Runners | msgspec.UnsetType = msgspec.UNSET
+    """The machines that serve the project. Missing until RUNNERS_ENABLED. Since statechart 10."""

@@ -73,10 +73,10 @@ async def list_repository_cleanup_items(
     # Saving a workspace needs the refs of its task.
     finished = progress.finished - {record.task for record in WorkspaceRecordStore(home)}
     found = [
-        *_list_workspace_items(home, clock),
+        *list_workspace_items(home, clock),
         *_list_log_items(home, finished),
         *_list_check_output_items(home, progress),
-        *_list_cache_items(home),
+        *list_cache_items(home, is_in_use=_is_repository_in_use(home)),
     ]
     found += await work.group_into_cleanup_items(finished)
     listed = {home.folder / "logs", output.get_check_output_folder(home), get_up_log_path(home)}
@@ -109,7 +109,8 @@ async def _read_remote_tips(home: RepositoryHome, board: BoardSnapshot | None) -
     return []
 
 
-def _list_workspace_items(home: RepositoryHome, clock: Clock) -> Iterator[CleanupItem]:
+def list_workspace_items(home: RepositoryHome, clock: Clock) -> Iterator[CleanupItem]:
+    """List the workspaces, abandoned or in use, and the failed teardowns."""
     records, agents = WorkspaceRecordStore(home), home.folder / "agents"
     folders: dict[bool, list[Path]] = {True: [], False: []}
     for record in records:
@@ -220,7 +221,7 @@ def remove_empty_workspace_folders(home: RepositoryHome) -> None:
                 folder.rmdir()
 
 
-def _list_cache_items(home: RepositoryHome) -> Iterator[CleanupItem]:
+def list_cache_items(home: RepositoryHome, *, is_in_use: bool) -> Iterator[CleanupItem]:
     """List the repository's caches as cleanup items.
 
     Keep the downloads of package managers while agents or checks may be running, because installed environments refer
@@ -232,7 +233,7 @@ def _list_cache_items(home: RepositoryHome) -> Iterator[CleanupItem]:
         (
             "downloads and caches of package managers",
             tool_caches.TOOL_CACHES_FOLDER_NAME,
-            Removability.KEPT if _is_repository_in_use(home) else Removability.UNNEEDED,
+            Removability.KEPT if is_in_use else Removability.UNNEEDED,
         ),
     )
     for what, name, use in kinds:

@@ -11,6 +11,7 @@ from enum import StrEnum
 
 from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS, NoticeHeading, UserNotice
 from cluster.agents.policy.text import format_path_list, to_one_line
+from swoosh.obstacles import HELPER_FAILED_CODE
 from swoosh.state import MergeWarning
 
 
@@ -94,6 +95,8 @@ class MergerProblem(StrEnum):
     """No task can be derived from the Design Brief with which a council was requested."""
     STEP_REFUSED = "step_refused"
     """The cluster keeps refusing the next step of a council."""
+    HELPER_FAILED = HELPER_FAILED_CODE
+    """`swoosh helper` cannot serve the project, for example because the forge refuses its token."""
 
 
 HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
@@ -110,6 +113,7 @@ HEADINGS_BY_PROBLEM: dict[str, NoticeHeading] = {
     MergerProblem.CONTENT_UNAVAILABLE: NoticeHeading(
         "Repository", "The council cannot use the repository", after_ms=NOTICE_GRACE_PERIOD_MS
     ),
+    MergerProblem.HELPER_FAILED: NoticeHeading("Helper", "The helper cannot serve the project"),
     MergerProblem.STEP_REFUSED: NoticeHeading("Council", "The council cannot go on"),
     MergerProblem.BRIEF_UNUSABLE: NoticeHeading("Brief", "The brief has no usable task"),
     MergerProblem.FORGE_UNAVAILABLE: NoticeHeading(

@@ -152,6 +152,10 @@ def _describe_logged_action(record: WalRecordJson) -> str:
             return "paused the agents" + (" and stopped their attempts" if logged.get("now") else "")
         case "AGENTS_PRESENT":
             return f"reported its pool of {logged.get('kind', 'agents')}"
+        case "RUNNERS_ENABLED":
+            return "gave the project to runners"
+        case "RUNNER_REPORTED":
+            return "reported as a runner" + ("" if logged.get("ready", True) else " that cannot work")
         case "AGENTS_RESUMED":
             return "resumed the agents"
         case "TASK_DELIVERY_SET":

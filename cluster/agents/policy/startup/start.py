@@ -36,6 +36,17 @@ class ProjectRights(StrEnum):
         return "run agents, add tasks, review, steer, merge and change the rules" if self.may_merge else "run agents"
 
 
+class RunMode(StrEnum):
+    """Says how a run of `swoosh up` relates to the terminal."""
+
+    FOREGROUND = "foreground"
+    DETACHED = "detached"
+    SERVICE_SETUP = "service_setup"
+    """The run ends after its questions and its trial run, and a service goes on from there."""
+    SERVICE = "service"
+    """A supervisor has started the run. It asks nothing, and its start changes no rule."""
+
+
 @dataclass(frozen=True, slots=True)
 class StartupBoardOptions:
     """Holds the options of `swoosh up` that change the board.

@@ -13,6 +13,7 @@ from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance
 from swoosh.council_waits import CouncilWaitReasonFinder
 from swoosh.hlc import duration_text
+from swoosh.obstacles import remove_misleading_remedies
 from swoosh.state import TaskState
 from swoosh.wait_reasons import ResponsibleParty, WaitReason
 
@@ -123,9 +124,8 @@ def list_council_wait_reasons(source: BoardViewInputs) -> list[WaitReason]:
         return [
             WaitReason("a majority of its council to be present again", ResponsibleParty.MEMBERS, "CONTROL_RECOVERED")
         ]
-    return CouncilWaitReasonFinder(
-        source.project, council, board.rules, board.tasks, board.unfinished
-    ).list_wait_reasons()
+    finder = CouncilWaitReasonFinder(source.project, council, board.rules, board.tasks, board.unfinished)
+    return remove_misleading_remedies(finder.list_wait_reasons(), source.snapshot.queue, source.now_ms)
 
 
 def summarize_council(council: BoardCouncil) -> str:

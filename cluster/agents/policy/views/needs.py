@@ -60,6 +60,7 @@ from swoosh.board_council import SeatAttendance
 from swoosh.client.task_index import TaskGroup, get_task_index
 from swoosh.council_waits import format_role_claim_command, list_open_roles
 from swoosh.hashing import compute_hex_digest
+from swoosh.obstacles import list_runner_obstacles, list_standby_problems
 from swoosh.state import (
     AgentInputRequest,
     AgentPool,
@@ -162,7 +163,9 @@ class BoardNeedsCollector:
     def __init__(self, source: BoardViewInputs, tasks: Mapping[NeedKind, list[str]] | None = None) -> None:
         self._source, self._tasks = source, tasks or run_without_pauses(_group_tasks_by_need(source))
         self._holds = list(_find_hold_need(source))  # comes first, since a hold refuses what most other needs advise
-        found = [need for find in _PROJECT_NEED_FINDERS for need in find(source)]
+        is_runner_stopped = list_runner_obstacles(source.snapshot.queue, source.now_ms)
+        finders = _PROJECT_NEED_FINDERS + (() if is_runner_stopped else _AGENT_NEED_FINDERS)
+        found = [need for find in finders for need in find(source)]
         self._others = [need for need in found if source.has_ended or not need.is_transient]
         self.transient = [] if source.has_ended else [need for need in found if need.is_transient]
 
@@ -629,11 +632,8 @@ def _find_missing_worker_needs(source: BoardViewInputs) -> Iterator[NeedForPerso
         )
 
 
-def _find_council_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
-    """Yield a "Needs you" entry for each problem that keeps the council from locking a plan.
-
-    Such a problem is a failed setup, or unfilled roles.
-    """
+def _find_failed_setup_need(source: BoardViewInputs) -> Iterator[NeedForPerson]:
+    """Yield a "Needs you" entry if a failed setup keeps the council from locking a plan."""
     council = source.board.council
     if council is None:
         return
@@ -647,7 +647,11 @@ def _find_council_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
             since_ms=council.trial.ended_ms,
             detail=replace_hidden_characters(council.trial.output),
         )
-    if council.has_election_begun and not council.is_held and (roles := list_open_roles(council)):
+
+
+def _find_open_role_need(source: BoardViewInputs) -> Iterator[NeedForPerson]:
+    council = source.board.council
+    if council and council.has_election_begun and not council.is_held and (roles := list_open_roles(council)):
         yield _build_need(
             _MISSING_MEMBER_NEED,
             _compute_short_hash(f"{council.cycle}:{roles}"),
@@ -781,16 +785,36 @@ def _find_halted_agent_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]
         )
 
 
+def _find_runner_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
+    queue, now_ms = source.snapshot.queue, source.now_ms
+    for each in (*list_runner_obstacles(queue, now_ms), *list_standby_problems(queue, now_ms)):
+        yield _build_need(
+            NeedKind("runner", "Runner", tone=ColourTone.DANGER),
+            _compute_short_hash(each.key),
+            each.title,
+            each.text,
+            subject="runner",
+            since_ms=each.since_ms,
+            detail=replace_hidden_characters(each.text) if len(each.text) > NEED_SENTENCE_CHARS_MAX else None,
+            command=each.command and to_one_line(each.command),
+        )
+
+
 _PROJECT_NEED_FINDERS = (
+    _find_runner_needs,
     _find_pause_or_budget_needs,
-    _find_council_needs,
+    _find_failed_setup_need,
     _find_broken_target_need,
     _find_needs_from_notices,
     _find_accepted_task_needs,
     _find_unpushed_work_needs,
+)
+_AGENT_NEED_FINDERS = (
+    _find_open_role_need,
     _find_missing_member_needs,
     _find_missing_worker_needs,
     _find_missing_login_need,
     _find_outage_need,
     _find_halted_agent_needs,
 )
+"""These find that agents are missing or stopped. If a runner has reported why, only that cause is shown."""

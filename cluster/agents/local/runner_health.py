@@ -1,0 +1,181 @@
+"""Finds what keeps a runner from working: its token, the base branch, its tools, its agents' login, or its disk.
+
+A runner that stands by is checked too, so that people learn of its problems before it is needed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from enum import StrEnum
+from pathlib import Path
+
+from cluster.agents.connecting import open_repository_client
+from cluster.agents.home import RepositoryHome, find_repository_home
+from cluster.agents.interfaces import RepositoryError
+from cluster.agents.local.files import get_runner_marker_path
+from cluster.agents.local.forge_use import ForgeConnector, is_set_by_forge_option
+from cluster.agents.local.remote import explain_why_remote_unreadable
+from cluster.agents.local.runner_lease import LEASE_SECONDS, LEAVE_TIMEOUT_SECONDS, RunnerStatus
+from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS, NoticeKind, UserNotice
+from cluster.agents.policy.views.source import AgentActivity, LocalAgent
+from cluster.agents.workspace.repository import GitRepository
+from cluster.runtime.clock import Clock
+from cluster.runtime.paths import exists
+from cluster.runtime.together import run_until_first_ends
+from swoosh.client import Board, ClientError, Policy, Unavailable
+from swoosh.state import AttemptCause, RunnerProblem
+
+CHECK_SECONDS, RECHECK_SECONDS, TRIAL_RETRY_SECONDS = 60.0, 15.0, 60.0
+"""How often the quick checks run, how soon after a failure, and how soon a failed trial run is repeated."""
+_CHECK_ERRORS = (RepositoryError, OSError, ValueError)
+
+
+class RunnerProblemCode(StrEnum):
+    """Names what a runner lacks."""
+
+    FORGE = "forge"
+    DISK = "disk"
+    TOOLS = "tools"
+    LOGIN = "login"
+    AGENTS = "agents"
+    ISSUES = "issues"
+    ENDED = "ended"
+
+
+@dataclass(slots=True)
+class RunnerChecker:
+    """Implements ``RunnerHealth``.
+
+    Attributes:
+        require_programs: raises an error if an agent is not installed.
+        try_tools: raises an error unless the sandbox and the project's setup work. It may take minutes.
+        tools_work: is set once ``try_tools`` has passed.
+    """
+
+    board: Board
+    forge: ForgeConnector
+    repository: GitRepository
+    require_programs: Callable[[], None]
+    try_tools: Callable[[], Awaitable[None]]
+    list_agents: Callable[[], Iterable[LocalAgent]]
+    list_notices: Callable[[], Iterable[UserNotice]]
+    clock: Clock
+    say: Callable[[str], None]
+    tools_work: asyncio.Event
+    _failed_check: RunnerProblem | None = field(default=None, init=False)
+    _failed_trial: RunnerProblem | None = field(default=None, init=False)
+    _has_just_failed: bool = field(default=False, init=False)
+    _halted: dict[RunnerProblemCode, tuple[RunnerProblem, float]] = field(default_factory=dict, init=False)
+    """Holds the agents' problems, and when each was last seen. Agents keep retrying, and look well meanwhile."""
+
+    @property
+    def is_ready(self) -> bool:
+        return not (self._failed_check or self._failed_trial)
+
+    @property
+    def forge_user(self) -> str | None:
+        return self.forge.user
+
+    def list_problems(self) -> list[RunnerProblem]:
+        if cause := self._failed_check or self._failed_trial:
+            return [cause]
+        lasting_ms = self.clock.wall_us() // 1000 - NOTICE_GRACE_PERIOD_MS
+        issues = [
+            build_problem(self.forge.home, RunnerProblemCode.ISSUES, each.text)
+            for each in self.list_notices()
+            if each.kind == NoticeKind.ISSUES and (each.since_ms or 0) <= lasting_ms
+        ]
+        return [*self._list_agent_problems(), *issues[:1]]
+
+    async def run(self) -> None:
+        """Repeat the checks until this is cancelled."""
+        await run_until_first_ends(self._check_periodically(), self._try_tools_until_they_work())
+
+    async def check_now(self) -> bool:
+        """Run the quick checks. A failure counts once it has happened twice in a row."""
+        problem = await self._find_problem()
+        if problem is None or self._has_just_failed:
+            if problem != self._failed_check:
+                self.say(f"This runner cannot work: {problem.text}" if problem else "This runner can work again.")
+            self._failed_check = problem
+        self._has_just_failed = problem is not None
+        return problem is None
+
+    async def _check_periodically(self) -> None:
+        while True:
+            with suppress(Unavailable):
+                await self.check_now()
+            await self.clock.sleep(RECHECK_SECONDS if self._has_just_failed else CHECK_SECONDS)
+
+    async def _try_tools_until_they_work(self) -> None:
+        while not self.tools_work.is_set():
+            try:
+                await self.try_tools()
+            except Unavailable:
+                await self.clock.sleep(RECHECK_SECONDS)
+            except _CHECK_ERRORS as error:
+                self.say(f"No agent can start: {error}")
+                self._failed_trial = build_problem(self.forge.home, RunnerProblemCode.TOOLS, str(error))
+                await self.clock.sleep(TRIAL_RETRY_SECONDS)
+            else:
+                self._failed_trial = None
+                self.tools_work.set()
+        await asyncio.Event().wait()
+
+    async def _find_problem(self) -> RunnerProblem | None:
+        home, rules = self.forge.home, (await self.board.excerpt()).board.rules
+        if shortage := self.repository.shortage():
+            return build_problem(home, RunnerProblemCode.DISK, shortage)
+        try:
+            self.require_programs()
+        except ValueError as error:
+            return build_problem(home, RunnerProblemCode.TOOLS, str(error))
+        try:
+            if is_set_by_forge_option(rules.delivery or None):
+                await self.forge.recheck_forge_access(rules.base)
+            elif why := await explain_why_remote_unreadable(home, self.clock):
+                return build_problem(home, RunnerProblemCode.FORGE, why)
+        except _CHECK_ERRORS as error:
+            return build_problem(home, RunnerProblemCode.FORGE, str(error))
+        return None
+
+    def _list_agent_problems(self) -> list[RunnerProblem]:
+        now = self.clock.monotonic()
+        for agent in (each for each in self.list_agents() if each.is_halted):
+            if agent.cause is AttemptCause.LOGIN:
+                code = RunnerProblemCode.LOGIN
+                text = f"the agent is not logged in. Log in there with its own program. Its error: {agent.detail}"
+            elif agent.activity is AgentActivity.STOPPED or agent.cause is AttemptCause.MACHINE:
+                code, text = RunnerProblemCode.AGENTS, f"agents cannot work: {agent.detail}"
+            else:
+                continue
+            first = self._halted[code][0] if code in self._halted else build_problem(self.forge.home, code, text)
+            self._halted[code] = first, now
+        self._halted = {code: each for code, each in self._halted.items() if now - each[1] < CHECK_SECONDS}
+        return [problem for problem, _ in self._halted.values()]
+
+
+def build_problem(home: RepositoryHome, code: RunnerProblemCode, text: str) -> RunnerProblem:
+    """Describe a problem, with the command that frees space or finds out more, in any folder of the runner."""
+    command = "clean" if code is RunnerProblemCode.DISK else "doctor"
+    return RunnerProblem(code.value, text, shlex.join(("swoosh", command, str(home.top))))
+
+
+async def report_failure_if_runner(repository: Path, error: str) -> None:
+    """Tell the cluster, if it responds, why this machine's runner has ended or could not start."""
+    with suppress(ClientError, *_CHECK_ERRORS):
+        home = await find_repository_home(repository)
+        if not exists(get_runner_marker_path(home)) or home.is_swoosh_up_running:
+            return
+        policy = Policy(budget=LEAVE_TIMEOUT_SECONDS)
+        async with open_repository_client(home, home.load_signing_key(), policy) as client:
+            board = Board(client, home.read_membership().project)
+            runners = (await board.excerpt()).queue.runners
+            own = runners.machines.get(client.principal) if runners else None
+            problem = build_problem(home, RunnerProblemCode.ENDED, f"`swoosh up` has ended: {error}")
+            command = own.start_command if own else ""
+            await RunnerStatus(command, ready=False, problems=(problem,)).report(board, LEASE_SECONDS)

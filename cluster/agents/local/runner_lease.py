@@ -1,0 +1,175 @@
+"""Keeps a runner's lease in its project: it stands by, takes over, and tells the cluster what keeps it from working.
+
+The cluster decides which runner is active. A runner that cannot reach it stays as it is, since its agents then lose
+their claims by themselves.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+from typing import Protocol
+
+from cluster.agents.credentials import FORGE_CREDENTIALS
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.refusals import explain_unaccepted_step
+from cluster.agents.policy.text import sanitize_text_beginning, to_one_line
+from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
+from cluster.runtime.clock import Clock, run_with_timeout
+from cluster.runtime.together import run_until_first_ends
+from swoosh import limits
+from swoosh.client import Accepted, Board, ClientError, Outcome, Refused, Unavailable
+from swoosh.outcome import Code
+from swoosh.state import RunnerProblem, Runners
+
+LEASE_SECONDS, RENEW_SECONDS, POLL_SECONDS = 120, 45, 5.0
+TAKEOVER_WAIT_SECONDS = 30.0
+"""Sets how long a standby waits after the active runner's lease has ended, as all leases do in an outage."""
+LEAVE_TIMEOUT_SECONDS = 5.0
+_FINAL_REFUSALS = (Code.TERMINATED, Code.UNKNOWN_SIGNER, Code.NOT_AUTHORISED, Code.GUARD_REJECTED)
+
+
+class RunnerHealth(Protocol):
+    """Tells the lease how the runner is doing."""
+
+    @property
+    def is_ready(self) -> bool:
+        """Return whether the runner can work."""
+        ...
+
+    @property
+    def forge_user(self) -> str | None:
+        """Return the account of the forge's token, if it is known."""
+        ...
+
+    def list_problems(self) -> Sequence[RunnerProblem]:
+        """List the problems that need a person."""
+        ...
+
+    async def check_now(self) -> bool:
+        """Repeat the quick checks, and return whether they pass."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class RunnerStatus:
+    """Holds the inputs of RUNNER_REPORTED, except for the lease."""
+
+    start_command: str
+    active: bool = False
+    ready: bool = True
+    problems: tuple[RunnerProblem, ...] = ()
+    forge_user: str | None = None
+
+    async def report(self, board: Board, seconds: int) -> Outcome:
+        """Propose the step with a lease of ``seconds``, and without any secret that the texts may contain."""
+        outcome = await self._propose(board, seconds, _remove_secrets)
+        is_forbidden = isinstance(outcome, Refused) and outcome.findings
+        return await self._propose(board, seconds, lambda _: "") if is_forbidden else outcome
+
+    async def _propose(self, board: Board, seconds: int, clean: Callable[[str], str]) -> Outcome:
+        problems = [
+            {"code": each.code, "text": clean(each.text) or FORBIDDEN_TEXT_PLACEHOLDER, "command": clean(each.command)}
+            for each in self.problems
+        ]
+        inputs = asdict(self) | {"lease_ms": seconds * 1000, "problems": problems}
+        inputs["start_command"] = clean(self.start_command)
+        return await board.client.propose("RUNNER_REPORTED", project=board.project, inputs=inputs, on_stale="resubmit")
+
+
+class RunnerLease:
+    """Reports one runner to its project. ``start_command`` is what people are shown once it is gone."""
+
+    def __init__(
+        self, board: Board, health: RunnerHealth, start_command: str, clock: Clock, say: Callable[[str], None]
+    ) -> None:
+        self._board, self._health, self._start_command = board, health, start_command
+        self._clock, self._say = clock, say
+        self.active, self.standing_by = asyncio.Event(), asyncio.Event()
+        self._reported: RunnerStatus | None = None
+        self._renew_at = 0.0
+        self._clock_offset_ms = 0
+        """How far the cluster's clock is ahead of this machine's."""
+        self._expired_since: float | None = None
+
+    async def run(self) -> None:
+        """Keep the lease until this is cancelled, and then give it up, so that a standby takes over at once.
+
+        Raises:
+            PermissionError, Rejected: the project is closed, or the key is revoked.
+        """
+        try:
+            while True:
+                try:
+                    await self._update()
+                except Unavailable:
+                    self._expired_since = None
+                await self._clock.sleep(POLL_SECONDS)
+        finally:
+            with suppress(ClientError, TimeoutError):
+                leaving = RunnerStatus(self._start_command).report(self._board, 0)
+                await run_with_timeout(self._clock, LEAVE_TIMEOUT_SECONDS, leaving)
+
+    async def run_while_active(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Run ``work`` whenever this runner is active, until it ends by itself."""
+        while True:
+            await self.active.wait()
+            replaced = asyncio.ensure_future(self.standing_by.wait())
+            await run_until_first_ends(work(), replaced)
+            if replaced.cancelled():
+                return
+
+    async def _update(self) -> None:
+        runners, principal = await self._read_runners(), self._board.client.principal
+        wants_to_serve = runners.active == principal or await self._should_take_over(runners)
+        health = self._health
+        status = RunnerStatus(
+            self._start_command, wants_to_serve, health.is_ready, tuple(health.list_problems()), health.forge_user
+        )
+        is_claim = wants_to_serve and runners.active != principal
+        if is_claim or status != self._reported or self._clock.monotonic() >= self._renew_at:
+            outcome = await status.report(self._board, LEASE_SECONDS)
+            if isinstance(outcome, Refused) and outcome.code in _FINAL_REFUSALS:
+                raise PermissionError(f"this runner may not serve the project: {explain_unaccepted_step(outcome)}")
+            if not isinstance(outcome, Accepted):
+                raise Unavailable(str(outcome))
+            self._reported, self._renew_at = status, self._clock.monotonic() + RENEW_SECONDS
+            reported_ms, runners = self._clock.wall_us() // 1000, await self._read_runners()
+            if own := runners.machines.get(principal):
+                self._clock_offset_ms = own.until_ms - LEASE_SECONDS * 1000 - reported_ms
+        self._follow_decision(runners)
+
+    async def _should_take_over(self, runners: Runners) -> bool:
+        now, now_ms = self._clock.monotonic(), self._clock.wall_us() // 1000 + self._clock_offset_ms
+        if not runners.active:
+            return True
+        if current := runners.find_active(now_ms):
+            self._expired_since = None
+            # If the forge is down for both, a takeover would only interrupt the agents.
+            return not current.ready and self._health.is_ready and await self._health.check_now()
+        self._expired_since = now if self._expired_since is None else self._expired_since
+        return now >= self._expired_since + TAKEOVER_WAIT_SECONDS
+
+    def _follow_decision(self, runners: Runners) -> None:
+        if runners.active == self._board.client.principal:
+            if self.standing_by.is_set():
+                self._say("This runner takes over.")
+            self.standing_by.clear()
+            self.active.set()
+        elif not self.standing_by.is_set() and (other := runners.machines.get(runners.active)):
+            self._say(f"This runner stands by, and takes over if {other.name} is gone.")
+            self.active.clear()
+            self.standing_by.set()
+
+    async def _read_runners(self) -> Runners:
+        queue = (await self._board.excerpt()).queue
+        for each in queue.warnings or () if self._reported is None else ():
+            if each.code == MergerProblem.HELPER_FAILED:  # the helper has left the project, and will not clear it
+                await self._board.clear_warning(each)
+        return queue.runners or Runners()
+
+
+def _remove_secrets(text: str) -> str:
+    return to_one_line(sanitize_text_beginning(FORGE_CREDENTIALS.remove_tokens(text), limits.TEXT_CHARS_MAX))

@@ -1,0 +1,203 @@
+"""Keeps `swoosh up` running as a unit of systemd: the user's own, or for root the system's.
+
+The unit only names the repository. The options and the terminal's variables, which may hold the agent's API key, are
+in a private file that sandboxes hide. So the service has the PATH and proxies with which its trial run has passed.
+"""
+
+from __future__ import annotations
+
+import getpass
+import os
+import re
+import shlex
+import shutil
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+
+from cluster.agents.home import RepositoryHome, get_user_config_folder, replace_private_file
+from cluster.agents.local.files import get_service_settings_path, get_up_log_path
+from cluster.agents.local.records import load_run_record
+from cluster.agents.policy.text import to_one_line
+from cluster.runtime.children import ChildProcess, StdioTarget, build_python_command
+from cluster.runtime.clock import Clock
+from cluster.runtime.durable import replace_file_atomically
+from cluster.runtime.paths import exists, is_dir
+from swoosh.errors import DECODE_OR_DEPTH_ERRORS
+
+AS_SERVICE_FLAG = "--as-service"
+START_TIMEOUT_SECONDS, POLL_SECONDS = 90.0, 0.2
+SYSTEMD_MARKER_FOLDER, SYSTEM_UNITS_FOLDER = Path("/run/systemd/system"), Path("/etc/systemd/system")
+_SESSION_VARIABLE_PATTERN = re.compile(
+    r"(SSH|SUDO|DBUS|XDG_SESSION|SYSTEMD|MEMORY_PRESSURE)_.*|TMUX.*|(WAYLAND_)?DISPLAY|(OLD)?PWD"
+    r"|XDG_RUNTIME_DIR|XAUTHORITY|GPG_TTY|TERM|STY|SHLVL|INVOCATION_ID|JOURNAL_STREAM|NOTIFY_SOCKET|_"
+)
+_UNIT = """\
+# `swoosh up --service` has written this, and `swoosh stop` removes it.
+[Unit]
+Description=SWOOSH for {name}
+# After a boot, the network or the cluster may take any time to come.
+StartLimitIntervalSec=0
+
+[Service]
+ExecStart={command}
+SyslogIdentifier=swoosh
+Restart=always
+RestartSec=20
+# Only SWOOSH gets SIGTERM, so that it can save its agents' work.
+KillMode=mixed
+TimeoutStopSec=90
+# A test that runs out of memory must not end the other agents.
+OOMPolicy=continue
+
+[Install]
+WantedBy={target}
+"""
+
+
+class ServiceSettings(msgspec.Struct, frozen=True):
+    """Holds the options of `swoosh up` and the variables with which the service runs, and the name of its unit."""
+
+    options: tuple[str, ...]
+    variables: dict[str, str]
+    unit: str
+
+    def format_install_command(self, home: RepositoryHome) -> str:
+        """Return the command that sets this service up again, and starts it."""
+        return shlex.join(("swoosh", "up", str(home.top), *self.options, "--service"))
+
+
+def load_service_settings(home: RepositoryHome) -> ServiceSettings | None:
+    """Return the settings of the repository's service, if it has one. Raise ValueError if they are damaged."""
+    if not exists(path := get_service_settings_path(home)):
+        return None
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=ServiceSettings)
+    except DECODE_OR_DEPTH_ERRORS:
+        raise ValueError(f"{path} is damaged; delete it, and run `swoosh up --service` with your options") from None
+
+
+def save_service_settings(home: RepositoryHome, options: tuple[str, ...], variables: Mapping[str, str]) -> None:
+    """Store the service's options, and those ``variables`` that outlive the user's session."""
+    kept = {name: value for name, value in variables.items() if not _SESSION_VARIABLE_PATTERN.fullmatch(name)}
+    settings = ServiceSettings(options, kept, derive_unit_name(home))
+    replace_private_file(get_service_settings_path(home), msgspec.json.encode(settings))
+
+
+def derive_unit_name(home: RepositoryHome) -> str:
+    """Name the unit after the repository's folder and a hash of its path."""
+    return f"swoosh-{re.sub(r'[^A-Za-z0-9_-]', '-', home.cache_folder.name)[-80:]}.service"
+
+
+def build_service_command(home: RepositoryHome) -> tuple[str, ...]:
+    """Return the command that a supervisor runs. It needs no variable and no particular working directory."""
+    return build_python_command("cluster", "up", home.top, AS_SERVICE_FLAG)
+
+
+def has_systemd() -> bool:
+    """Return whether this machine was booted with systemd. Its variable SYSTEMD_OFFLINE says to leave it alone."""
+    if os.environ.get("SYSTEMD_OFFLINE") == "1":
+        return False
+    return is_dir(SYSTEMD_MARKER_FOLDER) and shutil.which("systemctl") is not None
+
+
+@dataclass(frozen=True, slots=True)
+class SystemdUnit:
+    """Manages the unit ``name`` of a repository. Its methods raise an OSError that says what to do."""
+
+    home: RepositoryHome
+    name: str
+    clock: Clock
+
+    @property
+    def path(self) -> Path:
+        """Return the path of the unit's file."""
+        return (
+            SYSTEM_UNITS_FOLDER if _is_root() else get_user_config_folder().with_name("systemd") / "user"
+        ) / self.name
+
+    async def require_start_at_boot(self) -> None:
+        """Make systemd run this user's units without a login, and wait until it does."""
+        if _is_root():
+            return
+        user = getpass.getuser()
+        try:
+            if not exists(Path("/var/lib/systemd/linger", user)):
+                await _run("loginctl", "--no-ask-password", "enable-linger", user)
+        except OSError as error:
+            raise OSError(
+                f"the service would end when you log out ({error}). Type `sudo loginctl enable-linger {user}`, and "
+                "then this command again"
+            ) from None
+        deadline = self.clock.monotonic() + 15
+        while True:
+            try:
+                return await _systemctl("daemon-reload")
+            except OSError as error:
+                if self.clock.monotonic() > deadline:
+                    raise OSError(f"{error}. Install libpam-systemd and dbus-user-session, and log in again") from None
+            await self.clock.sleep(POLL_SECONDS)
+
+    async def install_and_start(self) -> None:
+        """Write the unit, start it now and at each boot, and wait until `swoosh up` runs."""
+        command = " ".join(map(_quote_for_unit, build_service_command(self.home)))
+        target, began_ms = "multi-user.target" if _is_root() else "default.target", self.clock.wall_us() // 1000
+        self.path.parent.mkdir(parents=True, exist_ok=True)
+        with replace_file_atomically(self.path) as draft:
+            draft.write_text(_UNIT.format(name=self.home.read_membership().project, command=command, target=target))
+        await _systemctl("daemon-reload")
+        await _systemctl("enable", "--now", str(self.path))
+        deadline = self.clock.monotonic() + START_TIMEOUT_SECONDS
+        while not ((record := load_run_record(self.home)) and record.started_ms >= began_ms):
+            if self.clock.monotonic() > deadline:
+                raise OSError(
+                    f"the service has not started yet, and systemd keeps trying. Read {get_up_log_path(self.home)}, "
+                    f"or type: {shlex.join(_build_systemctl_command('status', self.name))}"
+                )
+            await self.clock.sleep(POLL_SECONDS)
+
+    async def start(self) -> None:
+        """Start the unit, if it is installed."""
+        if exists(self.path):
+            await _systemctl("start", self.name)
+
+    async def stop(self) -> None:
+        """Stop the unit, if it is installed, and wait until its agents have saved their work."""
+        if exists(self.path):
+            await _systemctl("stop", self.name)
+
+    async def remove(self) -> None:
+        """Stop the unit and delete it, if it is installed."""
+        if exists(self.path):
+            await self.stop()
+            await _systemctl("disable", self.name)
+            self.path.unlink(missing_ok=True)
+            await _systemctl("daemon-reload")
+
+
+def _is_root() -> bool:
+    return os.geteuid() == 0
+
+
+def _quote_for_unit(word: str) -> str:
+    """Quote a word of ``ExecStart``, in which systemd would expand specifiers and variables."""
+    escapes = {"\\": "\\\\", '"': '\\"', "\n": "\\n", "%": "%%", "$": "$$"}
+    return '"' + "".join(escapes.get(each, each) for each in word) + '"'
+
+
+def _build_systemctl_command(*words: str) -> tuple[str, ...]:
+    return ("systemctl", *(() if _is_root() else ("--user",)), *words)
+
+
+async def _systemctl(*words: str) -> None:
+    await _run(*_build_systemctl_command(*words))
+
+
+async def _run(*words: str) -> None:
+    variables = {**os.environ, "XDG_RUNTIME_DIR": f"/run/user/{os.geteuid()}"}  # `su` and `sudo` do not set it
+    variables.pop("DBUS_SESSION_BUS_ADDRESS", None)
+    ended = await ChildProcess(words, environment=variables, stderr=StdioTarget.PIPE).run()
+    if ended.returncode:
+        raise OSError(f"`{shlex.join(words)}` has failed: {to_one_line(ended.stderr.decode(errors='replace'))}")

@@ -1,0 +1,64 @@
+"""Records on a project's board what keeps `swoosh helper` from serving it, since nobody reads the helper's own log."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable
+from contextlib import suppress
+
+from cluster.agents.credentials import FORGE_CREDENTIALS
+from cluster.agents.policy.merging.problems import MergerProblem
+from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS, NoticeKind, UserNotice
+from cluster.agents.policy.text import sanitize_text_beginning
+from cluster.agents.steps import propose_with_text_or_placeholder
+from cluster.runtime.clock import Clock
+from swoosh import limits
+from swoosh.client import Accepted, Board, ClientError
+from swoosh.state import MergeWarning
+
+CHECK_INTERVAL_SECONDS = 15.0
+RETRY_ADVICE = "Correct that where the helper runs. It tries again each minute, and reads its token file again."
+RESTART_ADVICE = "Correct that where the helper runs, and start it again."
+
+
+class HelperProblemReporter:
+    """Keeps one warning on a project's board while any of the helper's services for that project has a problem."""
+
+    def __init__(self, board: Board, clock: Clock) -> None:
+        self._board, self._clock = board, clock
+        self._problems: dict[Hashable, str] = {}
+        self._may_have_warning = True  # from before a restart
+
+    async def report(self, service: Hashable, problem: str, advice: str = RETRY_ADVICE) -> None:
+        """Record the problem of a service, unless the board has it already, or that of another service."""
+        self._problems[service], self._may_have_warning = problem, True
+        first = FORGE_CREDENTIALS.remove_tokens(next(iter(self._problems.values()))).rstrip(".")
+        text = sanitize_text_beginning(f"the helper cannot serve this project: {first}", limits.TEXT_CHARS_MAX)
+        with suppress(ClientError):
+            if (recorded := await self._read_warning()) is None or recorded.text != text:
+                await propose_with_text_or_placeholder(
+                    lambda shown: self._board.warn(MergeWarning(MergerProblem.HELPER_FAILED, shown, advice)), text
+                )
+
+    async def watch_running_service(self, service: Hashable, notices: Callable[[], Iterable[UserNotice]]) -> None:
+        """Report if a service cannot follow issues for long, and otherwise clear its problem, until cancelled."""
+        worked_at = self._clock.monotonic()
+        while True:
+            await self._clock.sleep(CHECK_INTERVAL_SECONDS)
+            notice = next((each for each in notices() if each.kind == NoticeKind.ISSUES), None)
+            if notice is None:
+                worked_at = self._clock.monotonic()
+                await self._clear(service)
+            elif self._clock.monotonic() - worked_at >= NOTICE_GRACE_PERIOD_MS / 1000:
+                await self.report(service, notice.text)
+
+    async def _clear(self, service: Hashable) -> None:
+        self._problems.pop(service, None)
+        if self._may_have_warning and not self._problems:
+            with suppress(ClientError):
+                recorded = await self._read_warning()
+                if recorded is None or isinstance(await self._board.clear_warning(recorded), Accepted):
+                    self._may_have_warning = bool(self._problems)
+
+    async def _read_warning(self) -> MergeWarning | None:
+        warnings = (await self._board.excerpt()).queue.warnings or ()
+        return next((each for each in warnings if each.code == MergerProblem.HELPER_FAILED), None)

@@ -1,0 +1,116 @@
+"""The unit and the settings of `swoosh up --service`, and how a service cleans up. systemd's programs are scripts."""
+
+import os
+from types import SimpleNamespace
+
+import pytest
+from click.testing import CliRunner
+
+from cluster.agents.home import ClusterMembershipFile, find_repository_home
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.local import monitor, service
+from cluster.agents.local.cleaning import periodic
+from cluster.agents.local.membership import LocalClusterOptions
+from cluster.agents.local.teams import AgentOptions
+from cluster.agents.local.up import UpOptions
+from cluster.agents.policy.rules import BoardRuleOptions
+from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.tool_caches import TOOL_CACHES_FOLDER_NAME
+from cluster.cli.service import install_service, remove_service
+from cluster.cli.up import up
+from cluster.runtime.clock import SystemClock
+from swoosh.client import Key
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.state import BoardTask, TaskRules
+from tests.helpers.gits import Repository
+from tests.helpers.scripted_claude import script
+
+
+@pytest.fixture
+def atlas(tmp_path):
+    made = Repository(tmp_path / "100% of $HOME")
+    made.commit({"README.md": "Atlas\n"})
+    return made
+
+
+@pytest.fixture
+async def home(atlas, tmp_path, monkeypatch):
+    for program in "systemctl", "loginctl":
+        script(tmp_path / "bin" / program, f'echo "$@" >> {tmp_path}/calls')
+    monkeypatch.setenv("PATH", f"{tmp_path / 'bin'}:{os.environ['PATH']}")
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setenv("LOGNAME", "ada")
+    monkeypatch.setattr(service, "SYSTEMD_MARKER_FOLDER", tmp_path)
+    monkeypatch.setattr(service, "_is_root", lambda: False)
+    monkeypatch.setattr(service, "load_run_record", lambda _: SimpleNamespace(started_ms=float("inf")))
+    found = await find_repository_home(atlas.path)
+    found.store_cluster_membership(ClusterMembershipFile(project="atlas"), Key.generate())
+    return found
+
+
+async def install(home, agent="claude", error=None):
+    async def prepare():
+        if error:
+            raise error
+        return True
+
+    rules, agents = BoardRuleOptions(check="make secret-test"), AgentOptions(agent, agent)
+    await install_service(
+        UpOptions(home.top, (), rules, LocalClusterOptions(), agents, notify=["ntfys://secret"]), prepare
+    )
+
+
+async def test_the_terminals_variables_reach_the_service_but_not_its_unit(home, tmp_path, monkeypatch):
+    monkeypatch.setenv("ANTHROPIC_API_KEY", "secret")
+    monkeypatch.setenv("SSH_TTY", "/dev/pts/1")
+    await install(home)
+    (unit,), settings = tmp_path.glob("systemd/user/*"), service.load_service_settings(home)
+    assert "secret" not in unit.read_text() and '100%% of $$HOME" "--as-service"' in unit.read_text()
+    assert settings.options == ("--agent", "claude") and "SSH_TTY" not in settings.variables
+    assert {"secret", "ntfys://secret", os.environ["PATH"]} <= {*settings.variables.values()}
+    assert (home.folder / "service.json").stat().st_mode & 0o077 == 0
+    assert await remove_service(home) and not unit.exists() and not await remove_service(home)
+
+
+async def test_a_failed_change_leaves_the_earlier_service_running(home, tmp_path):
+    await install(home)
+    with pytest.raises(ValueError, match="not installed"):
+        await install(home, "codex", ValueError("codex is not installed"))
+    assert [line.split()[1] for line in (tmp_path / "calls").read_text().splitlines()[-2:]] == ["stop", "start"]
+    assert service.load_service_settings(home).options == ("--agent", "claude")
+
+
+async def test_no_service_is_installed_that_would_end_at_logout(home, tmp_path):
+    script(tmp_path / "bin/loginctl", "echo Access denied >&2; exit 1")
+    with pytest.raises(OSError, match="sudo loginctl enable-linger ada"):
+        await install(home)
+    assert service.load_service_settings(home) is None
+
+
+@pytest.mark.parametrize("option", ["--run-budget=5usd", "--until-done", "--detach"])
+def test_options_for_one_run_are_refused(option):
+    result = CliRunner().invoke(up, ["--service", "--agent", "claude", option])
+    assert result.exit_code == 2 and option.partition("=")[0] in result.output
+
+
+async def test_only_old_caches_and_the_work_on_tasks_that_were_merged_long_ago_are_removed(home, atlas):
+    clock = SystemClock()
+    states = {"old": ("MERGED", 0), "new": ("MERGED", clock.wall_us() // 1000), "dropped": ("DROPPED", 0)}
+    tasks = {name: BoardTask(title=name, number=1, state=state, since_ms=ms) for name, (state, ms) in states.items()}
+    for name in tasks:
+        atlas.git("branch", f"swoosh/tasks/{name}")
+    (cache := WorkspaceFactory(home, clock, SandboxMode.OFF).root / TOOL_CACHES_FOLDER_NAME).mkdir(parents=True)
+    for is_kept in True, False:
+        await periodic.remove_outdated_items(home, BoardSnapshot(TaskRules(), tasks), clock)
+        assert cache.exists() == is_kept
+        os.utime(home.folder / "caches-cleared", (0, 0))
+    assert atlas.git("branch", "--list", "swoosh/*").split() == ["swoosh/tasks/dropped", "swoosh/tasks/new"]
+
+
+async def test_the_log_is_rotated_without_a_restart(home, monkeypatch):
+    monkeypatch.setattr(monitor, "LOG_BYTES_MAX", 100)
+    log = monitor.RunLog(home, None, SystemClock())
+    for _ in range(20):
+        log.write_to_file("It works.")
+    assert [path.stat().st_size < 200 for path in home.folder.glob("up.log*")] == [True, True]

@@ -1,0 +1,155 @@
+"""Runners serve a private repository at a real Gitea, in a secured cluster, with the commands of docs/councils.md."""
+
+import json
+import os
+import re
+import signal
+
+import pytest
+
+from cluster.directory.files import replace_file_keeping_owner
+from tests.docs.sections import read_section_blocks
+from tests.helpers.caller_tls import Authority
+from tests.helpers.gitea import needs_gitea, revoke, shared_gitea
+from tests.helpers.machines import machine, until
+from tests.helpers.pseudo_terminal import Terminal
+
+__all__ = ["machine"]
+pytestmark = [needs_gitea, pytest.mark.timeout(900)]
+
+INVITE, JOIN = (
+    line.partition("#")[0].strip() for line in read_section_blocks("councils.md", "On servers")[0].splitlines()
+)
+
+
+class Site:
+    """A cluster with TLS and restricted reads, its admin, and a private repository with a test."""
+
+    def __init__(self, found, machine, folder):
+        self.cluster, authority = found("--windows", "always_open", nodes=1), Authority(folder / "tls")
+        authority.issue()
+        tls = f'tls_certificate = "{authority.certificate}"\ntls_key = "{authority.key}"\nplain_http = "nobody"'
+        [readers], [file] = (
+            read_section_blocks("security.md", "Who can read", "toml"),
+            self.cluster.directory.glob("*/swoosh.toml"),
+        )
+        replace_file_keeping_owner(file, file.read_text().replace("[http]\n", f"{readers}{tls}\n").encode())
+        self.cluster.start()
+        self.gitea, self.admin, self._machine = shared_gitea(), machine("admin"), machine
+        self.atlas = self.gitea.new_repository(private=True)
+        self.atlas.commit("ada", "main", "Makefile", "test:\n\ttest -s README.md\n")
+        self.project = self.atlas.path.partition("/")[2]
+        self._trust = {"SSL_CERT_FILE": str(authority.file)}
+        self.admin.variables |= self._trust
+        self.admin.top.mkdir()
+        (known := self.admin.home / ".config/swoosh/my-cluster.toml").parent.mkdir(parents=True)
+        url = self.cluster.endpoints[0].replace("http:", "https:")
+        known.write_text(f'endpoints = ["{url}"]\nkey = "{self.cluster.keys / "admin.pem"}"\n')
+        until("the cluster", lambda: self.admin.tries("swoosh health --cluster my-cluster").returncode == 0)
+
+    def invite(self, name, url):
+        return self.admin.sh(INVITE.replace("runner-1", name).replace("https://git.example/team/atlas", url))
+
+    def prepare_runner(self, name, **agent):
+        """Return a machine without systemd, and its join command."""
+        runner, command = self._machine(name, **agent), self.invite(name, self.atlas.url)
+        assert re.sub(r"invite-\S+", "invite-…", command) == JOIN
+        runner.variables |= self._trust | {"SYSTEMD_OFFLINE": "1"}
+        runner.top = runner.folder / self.project
+        (runner.folder / "token").write_text(self.gitea.new_token("grace"))
+        (runner.home / ".gitconfig").unlink()
+        return runner, f"{command} --sandbox off"
+
+    def start_runner(self, name, **agent):
+        runner, joining = self.prepare_runner(name, **agent)
+        runner.service = "env -i PATH=/usr/bin:/bin " + runner.sh(joining, runner.folder)
+        runner.program = runner.starts(runner.service, runner.home)
+        return runner
+
+    def shows(self, command):
+        return self.admin.sh(f"swoosh {command} --project {self.project} --cluster my-cluster 2>&1")
+
+
+@pytest.fixture
+def site(found, machine, tmp_path):
+    return Site(found, machine, tmp_path)
+
+
+def test_two_commands_serve_a_repository_and_a_standby_takes_over(site):
+    helper = site.admin.starts(f"swoosh helper --cluster my-cluster --key {site.cluster.keys / 'proposer.pem'}")
+    first = site.start_runner("runner-1")
+    site.atlas.open_issue("ada", "Draw the map", labels=["swoosh"])
+    until("a pull request", site.atlas.pulls, first)
+    assert json.loads(site.shows("tasks -o json"))["rules"]["Check"] == "make test"
+    assert first.tries(f"grep -rqFf token {first.top} {first.home}", first.folder).returncode == 1
+
+    site.invite("other", f"{site.gitea.url}/team/ledger")
+    assert "ledger" not in first.sh("swoosh projects")
+    for command in "tasks", "task add Steal", "pause":
+        assert first.tries(f"swoosh {command} --project ledger").returncode == 1
+
+    second = site.start_runner("runner-2")
+    second.program.wait_for_log_pattern("stands by")
+    assert "The service is removed" in first.sh("swoosh stop 2>&1")
+    site.atlas.open_issue("ada", "Name the seas", labels=["swoosh"])
+    until("the standby's pull request", lambda: len(site.atlas.pulls()) == 2, second)
+    second.program.interrupt()
+    assert f"swoosh up {second.top} --agent claude --sandbox off --service" in site.shows("explain")
+
+    (second.folder / "bin/claude").unlink()
+    second.starts(second.service, second.home)
+    until("the cause", lambda: re.search("On runner-2: .*claude", site.shows("explain")), second)
+    assert re.search("On runner-2: .*claude", site.shows("tasks"))
+    assert site.project not in helper.read_log()
+
+
+@pytest.mark.extended
+async def test_the_first_runner_asks_for_a_budget_and_a_restart_resets_nothing(site):
+    runner, joining = site.prepare_runner("runner-1")
+    clone, runner.top = runner.top, runner.folder
+    with Terminal(runner, *joining.split()[1:]) as terminal:
+        await terminal.answers("in a day?", "plenty")
+        await terminal.answers("in a day?", "7usd")
+        service = (await terminal.shows("--as-service")).splitlines()[-1]
+        assert await terminal.ends() == 0
+    runner.top = clone
+    assert "$7" in runner.sh("swoosh budget")
+    runner.sh("""swoosh budget --day 9usd && swoosh propose TASKS_CONFIGURED --inputs '{"check": ""}'""")
+    runner.starts(service).wait_for_log_pattern("has its seat|has the seat")
+    assert "$9" in runner.sh("swoosh budget") and not json.loads(site.shows("tasks -o json"))["rules"]["Check"]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_a_revoked_token_is_shown_until_its_file_is_replaced(site, is_restarted):
+    runner = site.start_runner("runner-1")
+    runner.program.wait_for_log_pattern("has its seat|has the seat")
+    revoke(site.gitea, "grace", token := (runner.folder / "token").read_text())
+    if is_restarted:
+        runner.program.interrupt()
+        (runner.folder / "token").unlink()
+        runner.starts(runner.service)
+    until("the cause", lambda: re.search("On runner-1: .*token", site.shows("explain")), runner)
+    shown = site.shows("explain") + site.shows("tasks")
+    assert token not in shown and "swoosh helper" not in shown
+    assert "token" in runner.tries(re.search(r"swoosh doctor \S+", shown)[0], runner.home).stdout
+    (runner.folder / "token").write_text(site.gitea.new_token("grace"))
+    site.atlas.open_issue("ada", "Draw the map", labels=["swoosh"])
+    until("a pull request", site.atlas.pulls, runner)
+    until("the cause to go", lambda: "token" not in site.shows("explain"), runner)
+
+
+@pytest.mark.extended
+def test_a_frozen_runner_loses_its_seats_and_its_task_and_then_stands_by(site):
+    first = site.start_runner("runner-1", work="sleep 600")
+    number = site.atlas.open_issue("ada", "Draw the map", labels=["swoosh"])
+    until("the claim", lambda: "CLAIMED" in first.states().values(), first)
+    second = site.start_runner("runner-2")
+    os.kill(pid := int((first.top / ".git/swoosh/lock").read_text()), signal.SIGSTOP)
+    until("the takeover", lambda: "This runner takes over" in second.log(), second)
+    until("a pull request", site.atlas.pulls, second)
+    os.kill(pid, signal.SIGCONT)
+    first.program.wait_for_log_pattern("stands by")
+    assert len(site.atlas.pulls()) == len(second.states()) == len(site.atlas.comments(number)) == 1
+    second.program.interrupt()
+    until("its seats again", lambda: site.shows("tasks").count("-runner-1)") == 3, first)
