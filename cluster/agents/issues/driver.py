@@ -443,6 +443,8 @@ class IssueSync:
                     await self._run_with_issue_backoff(each, self._write_issue_updates)
             elif not facts.is_brief and (step := decision.decide_sync_finished_step(each.view, facts.task)):
                 board = await self._take_step(each, facts, step)
+            elif facts.is_closed_brief and not self._only_brief:
+                del self._followed[each.number]  # until it changes, or has work again
             else:
                 each.settled_for, each.failures = _extract_relevant_state(facts), {}
 

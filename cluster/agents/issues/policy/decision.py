@@ -13,6 +13,7 @@ from difflib import get_close_matches
 from cluster.agents.forges.policy.comments import parse_comment_command, parse_comment_marker
 from cluster.agents.forges.policy.handled_events import build_undated_event_entry
 from cluster.agents.forges.policy.items import ForgeComment, ForgeEvent, ForgeEventKind
+from cluster.agents.issues.policy.commands import IssueCommand, parse_issue_command
 from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,
     REOPENED,
@@ -270,9 +271,13 @@ def list_ineffective_commands(view: IssueView, task: BoardTask) -> Iterator[Inef
     """Yield the new commands that can do nothing for the task, and that are no message for its agent either."""
     for comment in () if task.removed else view.comments_by_writers:
         command = parse_comment_command(comment)
-        if not command or task.has_handled(comment.id, comment.at_ms) or not view.is_posted_after(comment, STATUS):
+        if task.has_handled(comment.id, comment.at_ms) or not view.is_posted_after(comment, STATUS):
             continue
-        if not command.is_retry:
+        if not command:
+            near = parse_issue_command(comment.text)
+            if near and (not near.text if isinstance(near, IssueCommand) else len(comment.text.split()) <= 3):
+                yield IneffectiveComment(comment, "Begin the comment with `/swoosh retry`, without quotation or code.")
+        elif not command.is_retry:
             if not command.text or get_close_matches(command.text.lower(), ("retry", "accept"), cutoff=0.75):
                 yield IneffectiveComment(comment, "This issue is a task, whose only command is `/swoosh retry`.")
         elif task.is_finished and not view.issue.is_open:

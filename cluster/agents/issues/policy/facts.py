@@ -88,6 +88,12 @@ class IssueFacts:
         names = list_brief_work(self.name, self.board.tasks) if self.is_brief else [self.name]
         return {each: self.board.tasks[each] for each in names}
 
+    @property
+    def is_closed_brief(self) -> bool:
+        """Return whether the issue is a brief that is closed or gone, and has no unfinished work."""
+        is_open = self.view is not None and self.view.issue.is_open
+        return self.is_brief and not is_open and all(each.is_finished for each in self.work.values())
+
     def find_refusal(self, step: object) -> str | None:
         """Return why the cluster has refused this step, if it has."""
         return next((each.why for each in self.refusals if each.step == step), None)
