@@ -22,6 +22,7 @@ from pathlib import Path
 from cluster.agents.councils.driver import CouncilDriver
 from cluster.agents.councils.interfaces import CouncilRepository
 from cluster.agents.issues.driver import IssueSync
+from cluster.agents.policy.notices import UserNotice
 from cluster.config import select_environment_variables
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.runtime.together import run_until_first_ends
@@ -115,6 +116,11 @@ class CouncilService:
             ExecutionWorker(client, board.project, corpus, orders, clock),
         )
         self._news: list[asyncio.Event] = []
+        self._issue: IssueSync | None = None
+
+    def list_notices(self) -> list[UserNotice]:
+        """Return the reasons why the brief's issue is not followed now."""
+        return self._issue.list_notices() if self._issue else []
 
     async def run(self) -> None:
         """Run the workers forever.
@@ -139,7 +145,8 @@ class CouncilService:
                     *map(self._keep_worker_running, self._parts),
                 )
             driver = partial(CouncilDriver, self._board, await self._open_content(), self._clock, self._say)
-            if self._open_issue and (issue := await self._open_issue()):
+            issue = self._issue = await self._open_issue() if self._open_issue else None
+            if issue:
                 await run_until_first_ends(driver(issue.add_project_brief).run(), issue.run())
             else:
                 await driver().run()

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequen
 from contextlib import suppress
 from dataclasses import dataclass, field
 from enum import Enum
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
@@ -38,6 +38,7 @@ from cluster.network.repositories import parse_repository_address
 from cluster.providers.lenient import derive_issue_project_id
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
+from cluster.worker.brief_issues import ClosedBriefSuspender
 from cluster.worker.council import CouncilService
 from cluster.worker.git_content import GitContent
 from cluster.worker.helper_problems import RESTART_ADVICE, HelperProblemReporter
@@ -171,7 +172,7 @@ class _SharedStreamBoard(MergerBoardWithMemoryFallback):
         return outcome
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Helper:
     """Serves the projects of one cluster. ``list_projects`` yields the rows of ``GET /projects``."""
 
@@ -180,6 +181,10 @@ class Helper:
     settings: HelperSettings
     clock: Clock
     say: Callable[[str], None]
+
+    @cached_property
+    def _suspender(self) -> ClosedBriefSuspender:
+        return ClosedBriefSuspender(self.clock)
 
     async def run(self) -> None:
         """Watch the cluster's projects forever.
@@ -213,6 +218,7 @@ class Helper:
                         board.wake_listeners(event.transition)
         finally:
             await cancel_and_wait(serving)
+            await self._suspender.close()
 
     async def report_failed_start(self, error: str) -> None:
         """Record on the boards of the projects that it would serve why the helper cannot start."""
@@ -237,7 +243,8 @@ class Helper:
     async def _serve(self, board: _SharedStreamBoard, service: HelperService, reporter: HelperProblemReporter) -> None:
         """Run a service until the project is given to runners, unless the helper's options name that project."""
         handover = () if board.project in self.settings.projects else (board.has_runners.wait(),)
-        await run_until_first_ends(self._keep_service_running(board, service, reporter), *handover)
+        run = partial(self._keep_service_running, board, service, reporter)
+        await run_until_first_ends(self._suspender.run_service(board.project, run), *handover)
 
     async def _is_left_to_runners(self, board: Board) -> bool:
         return board.project not in self.settings.projects and bool((await board.excerpt()).queue.runners)
@@ -277,7 +284,9 @@ class Helper:
             partial(self._open_project_content, board, home),
             partial(self._open_brief_issue, board, home),
         )
-        await run_until_first_ends(council.run(), reporter.watch_running_service(HelperService.COUNCIL, list))
+        await run_until_first_ends(
+            council.run(), reporter.watch_running_service(HelperService.COUNCIL, council.list_notices)
+        )
 
     async def _open_merger_repository(self, board: _SharedStreamBoard) -> RepositoryHome:
         """Return the repository in which the project's merger works.
@@ -310,9 +319,10 @@ class Helper:
         connection = await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
         if (number := await _find_brief_issue_number(board, connection)) is None:
             return None
-        return IssueSync(
-            board, connection.forge, self.clock, board.print_project_message, may_judge=False, only_brief=number
-        )
+        forge, say = connection.forge, board.print_project_message
+        sync = IssueSync(board, forge, self.clock, say, may_judge=False, only_brief=number)
+        self._suspender.watch(board, sync, forge, connection.address.url, number)
+        return sync
 
     async def _prepare_drivers(self, board: _SharedStreamBoard, home: RepositoryHome) -> ProjectDrivers:
         """Check the access to the project's forge, if the helper uses one, and return the project's drivers."""
@@ -341,7 +351,7 @@ class Helper:
             if follows_issues:
                 await discovery.ensure_task_label(connection, found)
         board.print_project_message(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
-        return assemble(forge=forge, delivery=delivery, follows_issues=follows_issues)
+        return assemble(forge=forge, delivery=delivery, follows_issues=follows_issues, may_judge=False)
 
     async def _connect_to_forge(self, remote: GitRemote, access: ForgeAccess) -> ForgeConnection:
         """Connect to the forge that hosts the project's ``remote``.

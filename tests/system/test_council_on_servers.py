@@ -128,8 +128,8 @@ async def test_a_long_brief_goes_through_an_unmet_criterion_to_its_end(found, ma
     def wait_for_comment(words):
         return until(words, lambda: [text for _, text in atlas.comments(number) if words in text], *everybody)[0]
 
-    command = re.search("`swoosh (review .*?)`", wait_for_comment("To accept it"))[1]
-    with Terminal(admin, *command.split()) as review:
+    project = re.search("`swoosh open --project (.*?)`", wait_for_comment("Accept it or request changes"))[1]
+    with Terminal(admin, "review", "--project", project, "--key", "operator.pem") as review:
         assert "It has a manual" in await review.answers("[a]ccept", "a")
         assert await review.ends() == 0
     for index, headline in enumerate(("0 of 1 criterion met", "1 of 1 criterion met")):
@@ -138,7 +138,9 @@ async def test_a_long_brief_goes_through_an_unmet_criterion_to_its_end(found, ma
         assert re.search(rf"Part of \S+/issues/{number}\b", pull["body"])
         atlas.merge("ada", pull["number"])
         wait_for_comment(headline)
-    assert len(atlas.comments(number)) == 1 and atlas.is_open(number)
+    wait_for_comment("Close this issue if")
+    kinds = [text.split()[1].removeprefix("swoosh:") for _, text in atlas.comments(number)]
+    assert kinds == ["status", "plan", "verdict", "verdict"] and atlas.is_open(number)
     admin.sh(re.search("swoosh propose TASKS_CONFIGURED .*", (admin.folder / "terminal-0.log").read_text())[0])
 
     atlas.edit_issue("ada", number, text="Parse times too. End with a manual.")

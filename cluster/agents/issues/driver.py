@@ -301,8 +301,10 @@ class IssueSync:
             if project and self._only_brief:
                 self._project = replace(self._project, first_text=project.projection["Meta"]["Brief"])
         needs = BoardNeedsCollector(BoardViewInputs(self._board.project, snapshot, self._clock.wall_us() // 1000))
+        runners = snapshot.queue.runners.machines.values() if snapshot.queue.runners else ()
         self._project = replace(
             self._project,
+            runner_accounts=frozenset(each.forge_user for each in runners if each.forge_user),
             obstacles=self._obstacles.select_lasting(needs, now),
             recent_obstacles=self._obstacles.list_recent_topics(now),
         )

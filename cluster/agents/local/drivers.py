@@ -23,7 +23,7 @@ from swoosh.state import Delivery
 class ProjectDrivers:
     """Runs a project's merger. With a ``forge`` and ``follows_issues``, it also follows the repository's issues.
 
-    ``Merger`` explains the other arguments.
+    ``Merger`` and ``IssueSync`` explain the other arguments.
     """
 
     def __init__(
@@ -38,6 +38,7 @@ class ProjectDrivers:
         forge: Forge | None = None,
         delivery: Delivery | None = None,
         follows_issues: bool = True,
+        may_judge: bool = True,
         reports_events: bool = True,
     ) -> None:
         self.merger = Merger(
@@ -55,7 +56,13 @@ class ProjectDrivers:
         if forge and follows_issues:
             is_on_base_branch = self.merger.base_branch.is_task_change_on_base_branch
             self._issues = IssueSync(
-                board, forge, clock, say, is_on_base_branch=is_on_base_branch, label=TASK_ISSUE_LABEL
+                board,
+                forge,
+                clock,
+                say,
+                is_on_base_branch=is_on_base_branch,
+                label=TASK_ISSUE_LABEL,
+                may_judge=may_judge,
             )
 
     async def run(self) -> None:

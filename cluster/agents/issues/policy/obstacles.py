@@ -24,7 +24,7 @@ from swoosh.state import BoardTask, SteeringAction, TaskState, WaitCause
 
 LASTING_SECONDS, ENDED_SECONDS = 60.0, 300.0
 """A need is an obstacle once it has been seen for the first time span, and has ended once it is gone for the second."""
-_SHOWN_MAX = 10
+_SHOWN_MAX, _RUNNER_NEED = 10, "runner"
 _SHOWN_ELSEWHERE = (needs.PLAN_REVIEW_NEED.code, needs.QUESTION_NEED.code, needs.AGENT_REQUEST_NEED.code)
 _NEVER_TRANSIENT = (needs.PERMISSION_NEED.code, needs.STUCK_TASK_NEED.code, needs.WITHHELD_PUSH_NEED.code)
 
@@ -55,7 +55,8 @@ class ObstacleHistory:
 
 def _derive_topic(need: NeedForPerson) -> str:
     """Name the cause of a need. The keys of a project's needs would not do, since many of them change each day."""
-    return compute_hex_digest("obstacle", (f"{need.kind} {need.label}" if need.subject else need.key).encode())[:12]
+    cause = f"{need.kind} {need.label}" if need.subject and need.kind != _RUNNER_NEED else need.key
+    return compute_hex_digest("obstacle", cause.encode())[:12]
 
 
 def list_issue_obstacles(facts: IssueFacts) -> list[NeedForPerson]:
@@ -67,7 +68,8 @@ def list_issue_obstacles(facts: IssueFacts) -> list[NeedForPerson]:
 
 def format_obstacle(facts: IssueFacts, need: NeedForPerson) -> Iterator[str]:
     """Yield the cause and the remedy. Leave out outputs and agents' commands, since the issue may be public."""
-    sentence = "The agent waits for a permission." if need.request else need.sentence
+    whole = need.detail if need.kind == _RUNNER_NEED else None
+    sentence = "The agent waits for a permission." if need.request else whole or need.sentence
     yield format_safe_block_quote(f"**{need.title}**\n\n{sentence}")
     task = facts.work.get(need.task or "")
     if task and can_retry_from_issue(task):
