@@ -1,6 +1,6 @@
 """Implements ``swoosh open``, which opens the web page of a running `swoosh up` or `swoosh dev`.
 
-For any other cluster, the command itself serves a page for the operator.
+For any other cluster, the command itself serves the page.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from urllib.parse import quote, urlsplit
 import click
 from click.core import ParameterSource
 
+from cluster.agents.home import RepositoryHome
 from cluster.agents.local import dev_record
 from cluster.agents.local.browser import (
     REDIRECT_FILE_NAME,
@@ -34,14 +35,16 @@ from cluster.cli.board import find_current_repository, require_user_repository
 from cluster.cli.completion import complete_task_id
 from cluster.cli.connection import CommandConnection, add_credential_options, add_endpoint_options
 from cluster.cli.errors import run_async_command
+from cluster.cli.known_clusters import get_selected_cluster
 from cluster.cli.messages import exit_with_error, print_message
 from cluster.cli.project_options import create_key_option
-from cluster.cli.queries import fetch_state_or_exit
+from cluster.cli.queries import fetch_state_or_exit, iter_project_rows
 from cluster.network.ports import is_closed_local_port, is_port_in_use
+from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists
 from cluster.runtime.process import catch_stop_signals
 from cluster.runtime.user import get_user_name
-from swoosh.client import Key
+from swoosh.client import Board, Key
 from swoosh.client.tokens import (
     ReadCredential,
 )
@@ -59,11 +62,20 @@ class _PageLink(NamedTuple):
     show: Callable[[str], bool]
 
 
+class _WantedPage(NamedTuple):
+    """Holds the current repository, the project that it has joined, and what the page should show first."""
+
+    home: RepositoryHome | None
+    joined_project: str | None
+    project: str | None
+    task: str | None
+
+
 @click.command(epilog="Example: swoosh open parser")
 @click.argument("task", required=False, shell_complete=complete_task_id)
 @click.option("--print", "only_print", is_flag=True, help="Print the address with its token, and start no browser.")
-@click.option("--project", help="Open the page at this project, where an operator can judge its council's tasks.")
-@create_key_option("With --project or --endpoint, your key", required=False)
+@click.option("--project", help="Open the page at this project.")
+@create_key_option("Unless `swoosh up` serves the page, your key", required=False)
 @add_endpoint_options
 @add_credential_options
 def open(
@@ -78,26 +90,23 @@ def open(
 
     The address contains a token. Whoever has it can read the code and act in your name, so keep it to yourself.
 
-    Outside a repository that `swoosh up` has run in, this opens the read-only page of a running `swoosh dev`. With
-    --project or --endpoint, it serves a page for any cluster until you press Ctrl-C, which reads and signs
-    with your key.
+    With --cluster, --endpoint or --project, it serves the page itself until you press Ctrl-C, with every action that
+    your key allows. Run it in a clone to see diffs too. Without these options and outside a repository that
+    `swoosh up` has run in, it opens the read-only page of a running `swoosh dev`.
     """
     source = click.get_current_context().get_parameter_source
     is_named = ParameterSource.COMMANDLINE in (source("endpoints"), source("cluster"))
-    has_own_page = (
-        not is_named
-        and (home := find_current_repository()) is not None
-        and (exists(home.cluster_file) or home.is_swoosh_up_running)
-    )
+    home, own_project = find_current_repository(), get_selected_cluster(click.get_current_context()).project
+    has_joined = not is_named and home is not None and (exists(home.cluster_file) or home.is_swoosh_up_running)
     try:
-        if has_own_page:
+        if has_joined and home and (home.is_swoosh_up_running or exists(home.nodes_folder)):
             _open_or_print_page(_find_repository_page_link(project, task), only_print=only_print)
-        elif project or is_named:
+        elif has_joined or project or is_named or source("key") is ParameterSource.COMMANDLINE:
+            home = require_user_repository("open") if home else None
             connection = CommandConnection(endpoints, "table", CLUSTER_TIMEOUT_SECONDS, token)
-            key = key or exit_with_error(
-                "the page reads with your key, and signs an operator's verdicts; name it with --key"
-            )
-            run_async_command(_serve_operator_page(connection, key, project, task, only_print=only_print))
+            key = key or exit_with_error("the page reads and signs with your key; name it with --key")
+            wanted = _WantedPage(home, own_project if has_joined else None, project or own_project or None, task)
+            run_async_command(_serve_page(connection, key, wanted, only_print=only_print))
         else:
             _open_or_print_page(
                 _find_dev_cluster_page_link(task) or _find_repository_page_link(None, task), only_print=only_print
@@ -121,17 +130,25 @@ def _open_or_print_page(page: _PageLink, *, only_print: bool) -> None:
     click.echo(page.url)
 
 
-async def _serve_operator_page(
-    connection: CommandConnection, key: Key, project: str | None, task: str | None, *, only_print: bool
-) -> None:
-    """Serve the operator's page until the user stops the command."""
+async def _serve_page(connection: CommandConnection, key: Key, wanted: _WantedPage, *, only_print: bool) -> None:
+    """Serve the page until the user stops the command."""
+    from cluster.agents.page.clones import find_only_project
+    from cluster.agents.page.context import PageContext
     from cluster.agents.page.operator_page import serve_operator_page
+    from cluster.agents.policy.views.routes import PageCommand
 
     stopped = catch_stop_signals()
     async with connection.create_client(key) as client:
-        await fetch_state_or_exit(client, project or (DEFAULT_PROJECT if task else CLUSTER), "HLCLast")
+        await fetch_state_or_exit(client, wanted.project or CLUSTER, "HLCLast")
+        home, joined, project, task = wanted
+        if home and not project:
+            project = await find_only_project(client, home, [row["project"] async for row in iter_project_rows(client)])
+        board = Board(client, joined or project or DEFAULT_PROJECT)
+        page = PageContext(
+            home, board, SystemClock(), print_message, is_own_project=bool(joined), command=PageCommand.OPEN
+        )
         route = _build_page_route(project or DEFAULT_PROJECT, task) if project or task else None
-        async with serve_operator_page(client, connection.endpoints, connection.token, PAGE_PORT_RANGE, route) as url:
+        async with serve_operator_page(page, connection.endpoints, connection.token, PAGE_PORT_RANGE, route) as url:
             with tempfile.TemporaryDirectory(prefix="swoosh-page-") as folder:
                 _open_or_print_page(
                     _PageLink(url, partial(open_secret_url_in_browser, Path(folder, REDIRECT_FILE_NAME))),
@@ -170,9 +187,5 @@ def _find_repository_page_link(project: str | None, task: str | None) -> _PageLi
 
 
 def _build_page_route(project: str, task: str | None) -> str:
-    """Return the web page's route to the view of ``task``.
-
-    If ``task`` is None, return the route to the project's statechart view, which shows the tasks of the project's
-    council.
-    """
-    return f"/{quote(project, safe='')}/" + (f"tasks/{quote(task, safe='')}" if task else "statechart")
+    """Return the page's route to ``task``, or else the short one that leads to the project's board or statechart."""
+    return f"/{quote(project, safe='')}/tasks/{quote(task, safe='')}" if task else quote(project, safe="")

@@ -21,19 +21,14 @@ from cluster.agents.actions.base import (
     BoardAction,
     InvalidActionInput,
 )
+from cluster.agents.page.context import get_requested_page
 from cluster.agents.page.responses import PageError, build_json_response, format_as_sentence
-from swoosh.client import Board, Unknown
+from swoosh.client import Unknown
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.outcome import Code
 
 routes = web.RouteTableDef()
 
-BOARD_APP_KEY = web.AppKey("board", Board)
-"""Identifies, in the web application, the board on which the page's actions are performed.
-
-That board's client signs with the user's key.
-"""
-JUDGE_COUNCIL_ACTION = "judge-council"
 ACTIONS_BY_NAME: dict[str, type[BoardAction]] = {
     "add": tasks.AddTaskAction,
     "add-goal": goals.AddGoal,
@@ -43,7 +38,7 @@ ACTIONS_BY_NAME: dict[str, type[BoardAction]] = {
     "accept-plan": goals.AcceptPlan,
     "unmet": goals.MarkCriterionUnmet,
     "reject": verdicts.RejectSubmission,
-    JUDGE_COUNCIL_ACTION: council.RecordCouncilVerdicts,
+    "judge-council": council.RecordCouncilVerdicts,
     "answer": messages.AnswerQuestion,
     "answer-request": messages.AnswerAgentRequest,
     "message": messages.SendMessageToAgent,
@@ -71,7 +66,7 @@ async def post_action(request: web.Request) -> web.Response:
         raise PageError(HTTPStatus.NOT_FOUND, f"There is no such action. There are: {', '.join(ACTIONS_BY_NAME)}.")
     try:
         body = msgspec.json.decode(await request.read(), type=dict[str, Any])
-        sender = ActionSender(request.app[BOARD_APP_KEY], msgspec.convert(body, _ActionEnvelope).idem_key)
+        sender = ActionSender(get_requested_page(request).board, msgspec.convert(body, _ActionEnvelope).idem_key)
         del body["idem_key"]
         action = msgspec.convert(body, ACTIONS_BY_NAME[name])
     except DECODE_OR_DEPTH_ERRORS as error:

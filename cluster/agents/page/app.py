@@ -26,6 +26,7 @@ from cluster.agents.page import (
 from cluster.agents.page.address import load_or_create_token
 from cluster.agents.page.context import PAGE_APP_KEY, PageContext
 from cluster.agents.page.responses import PageError
+from cluster.agents.policy.views.routes import PageCommand
 from swoosh.client import ClientError, Unavailable
 from swoosh.client.transport import RequestNotSent, ResponseLost
 
@@ -49,24 +50,20 @@ _DEFAULT_RESPONSE_HEADERS = {
 
 
 def create_page_app(page: PageContext) -> web.Application:
-    """Create the page server's application, without listening yet."""
-    membership = page.home.read_membership
-    app = create_access_controlled_app(
-        lambda: load_or_create_token(page.home),
-        lambda: node_reads.NodeProxy(membership().endpoints, membership().load_credential()),
+    """Create the application for the page of `swoosh up`, whose token and cluster are stored in its repository."""
+    home = page.home
+    assert home, "`swoosh up` has a repository"
+    return create_access_controlled_app(
+        page,
+        lambda: load_or_create_token(home),
+        lambda: node_reads.NodeProxy(home.read_membership().endpoints, home.read_membership().load_credential()),
     )
-    app[PAGE_APP_KEY], app[actions.BOARD_APP_KEY] = page, page.board
-    app[diffs.LISTING_CACHE_APP_KEY] = {}
-    app[result.OUTSTANDING_CACHE_APP_KEY] = result.UntakenWorkCache()
-    for routes in ROUTE_TABLES:
-        app.add_routes(routes)
-    return app
 
 
 def create_access_controlled_app(
-    token: Callable[[], str], connect: Callable[[], node_reads.NodeProxy]
+    page: PageContext, token: Callable[[], str], connect: Callable[[], node_reads.NodeProxy]
 ) -> web.Application:
-    """Create a web application that has middlewares but no routes.
+    """Create the page server's application, without listening yet.
 
     The middlewares admit only the user who started the server, and turn exceptions into error responses.
     """
@@ -79,6 +76,10 @@ def create_access_controlled_app(
     app = web.Application(middlewares=[_error_middleware, access.create_access_middleware(token)])
     app.cleanup_ctx.append(connected)
     app.on_response_prepare.append(_add_default_headers)
+    app[PAGE_APP_KEY], app[diffs.LISTING_CACHE_APP_KEY] = page, {}
+    app[result.OUTSTANDING_CACHE_APP_KEY] = result.UntakenWorkCache()
+    for routes in ROUTE_TABLES:
+        app.add_routes(routes)
     return app
 
 
@@ -107,10 +108,9 @@ def _to_page_error(error: Exception, request: web.Request) -> PageError:
             return PageError(HTTPStatus.BAD_GATEWAY, f"The cluster refused to answer ({error}).")
         case RepositoryError() | OSError():
             return PageError(HTTPStatus.INTERNAL_SERVER_ERROR, str(error))
-        case _ if PAGE_APP_KEY not in request.app:
-            traceback.print_exception(error)
-            return PageError(HTTPStatus.INTERNAL_SERVER_ERROR, f"Unexpected {error!r}. Please report it.")
         case _:
-            request.app[PAGE_APP_KEY].log("".join(traceback.format_exception(error)))
-            sentence = f"Unexpected {error!r}. Please report it, with the traceback in .git/swoosh/up.log."
+            page = request.app[PAGE_APP_KEY]
+            where = ".git/swoosh/up.log" if page.command is PageCommand.UP else "the terminal"
+            page.log("".join(traceback.format_exception(error)))
+            sentence = f"Unexpected {error!r}. Please report it, with the traceback in {where}."
             return PageError(HTTPStatus.INTERNAL_SERVER_ERROR, sentence)

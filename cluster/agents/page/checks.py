@@ -11,7 +11,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.agents.checks.output import get_check_output_path
-from cluster.agents.page.context import PAGE_APP_KEY
+from cluster.agents.page.context import get_requested_page
 from cluster.agents.page.responses import PageError, build_json_response, require_query_parameter
 from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 
@@ -19,6 +19,7 @@ routes = web.RouteTableDef()
 
 START_BYTES, END_BYTES = 64 << 10, 448 << 10
 """How much is sent of a longer output. Programs say at the end what went wrong."""
+_NOT_HERE = "This machine does not have the output. The check ran elsewhere, or its output has been deleted."
 _OUTPUT_HASH_PATTERN = re.compile(r"sha256-[0-9a-f]{64}")
 
 
@@ -37,16 +38,17 @@ class CheckOutput(msgspec.Struct, frozen=True):
 @routes.get("/local/check-output")
 async def get_check_output(request: web.Request) -> web.Response:
     """Respond with the check output whose hash is the query parameter ``output``."""
-    page, output = request.app[PAGE_APP_KEY], require_query_parameter(request, "output")
+    page, output = get_requested_page(request), require_query_parameter(request, "output")
     if not _OUTPUT_HASH_PATTERN.fullmatch(output):
         raise PageError(HTTPStatus.BAD_REQUEST, "The parameter output must be a hash, sha256-….")
+    if page.home is None or page.transcripts_folder is None:
+        raise PageError(HTTPStatus.NOT_FOUND, _NOT_HERE)
     path = get_check_output_path(page.home, output)
     try:
         with path.open("rb") as file:
             start, left_out, end = _read_head_and_tail(file)
     except FileNotFoundError:
-        sentence = "This machine does not have the output. The check ran elsewhere, or its output has been deleted."
-        raise PageError(HTTPStatus.NOT_FOUND, sentence) from None
+        raise PageError(HTTPStatus.NOT_FOUND, _NOT_HERE) from None
     gap = f"[{left_out:,} bytes are left out here. The whole output is in {path}]\n" if left_out else ""
     scrub = build_transcript_scrubber(page.transcripts_folder).redact_secrets
     text = scrub(start.decode(errors="replace")) + gap + scrub(end.decode(errors="replace"))

@@ -28,7 +28,7 @@ from cluster.agents.changes.files import PAGE_FILE_BYTES_MAX, ChangedFile, DiffC
 from cluster.agents.changes.isolated import open_isolated_repository
 from cluster.agents.changes.listing import ChangedFileJson, build_file_json
 from cluster.agents.changes.rendering import DiffRenderJob, render_diff_json
-from cluster.agents.page.context import PAGE_APP_KEY
+from cluster.agents.page.context import get_requested_page
 from cluster.agents.page.responses import PageError, build_json_response, format_as_sentence, require_query_parameter
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS
 from cluster.agents.take.outstanding import compare_with_merged_work
@@ -114,8 +114,11 @@ The lists are cached because building one may need a request to the remote.
 
 @routes.get("/local/diff")
 async def get_diff(request: web.Request) -> web.Response:
-    """Respond with the list of changed files, or with ``{"nothing": SENTENCE}`` if the task has no work yet."""
-    page, work = request.app[PAGE_APP_KEY], await _create_requested_task_reader(request)
+    """Respond with the list of changed files, or with ``{"nothing": SENTENCE}`` if there is no work or no clone."""
+    page = get_requested_page(request)
+    if await page.find_clone() is None:
+        return build_json_response({"nothing": await page.explain_missing_clone(), "title": "The diff needs a clone"})
+    work = await _create_requested_task_reader(request)
     try:
         listing = await _build_and_cache_diff_listing(request, work)
     except NoWorkToShow as why:
@@ -128,7 +131,7 @@ async def get_diff(request: web.Request) -> web.Response:
     )
     if work is None:
         return build_json_response(plain)
-    with open_isolated_repository(page.home, comparison.commit) as git:
+    with open_isolated_repository(work.home, comparison.commit) as git:
         comments = await locate_past_comments_in_diff(git, work, comparison, listing.files)
     user = page.board.client.principal
     names = await page.board.names() if work.task.past_verdicts else {}
@@ -166,7 +169,7 @@ async def get_diff_lines(request: web.Request) -> web.Response:
         raise PageError(
             HTTPStatus.BAD_REQUEST, f"Ask for files that have lines, and for {PAGE_FILE_BYTES_MAX:,} bytes at most."
         )
-    with open_isolated_repository(request.app[PAGE_APP_KEY].home, listing.comparison.commit) as git:
+    with open_isolated_repository(await get_requested_page(request).require_clone(), listing.comparison.commit) as git:
         job = DiffRenderJob(await load_file_diffs(git, files), colours=request.query.get("colours") == "1")
     if any(max(each.old.count(b"\n"), each.new.count(b"\n")) > _FILE_LINES_MAX for each in job.files):
         raise PageError(HTTPStatus.UNPROCESSABLE_ENTITY, DiffCollapseReason.TOO_LARGE)
@@ -176,20 +179,21 @@ async def get_diff_lines(request: web.Request) -> web.Response:
 async def _create_requested_task_reader(request: web.Request) -> TaskCommitReader | None:
     if "task" not in request.query:
         return None
-    page, name = request.app[PAGE_APP_KEY], require_query_parameter(request, "task")
+    page, name = get_requested_page(request), require_query_parameter(request, "task")
     board = (await page.read_snapshot()).board
     if name not in board.tasks:
         raise PageError(HTTPStatus.NOT_FOUND, f"There is no task {replace_unprintable(name[:200])}.")
-    return TaskCommitReader(page.home, board.rules, name, board.tasks[name])
+    return TaskCommitReader(await page.require_clone(), board.rules, name, board.tasks[name])
 
 
 async def _build_and_cache_diff_listing(request: web.Request, work: TaskCommitReader | None) -> _DiffListing:
-    page = request.app[PAGE_APP_KEY]
+    page = get_requested_page(request)
+    home = await page.require_clone()
     if work is None:
-        comparison = await compare_with_merged_work(page.home, (await page.read_snapshot()).board.rules)
+        comparison = await compare_with_merged_work(home, (await page.read_snapshot()).board.rules)
     else:
         comparison = await work.build_comparison(request.query.get("commit"), request.query.get("since"))
-    with open_isolated_repository(page.home, comparison.commit) as git:
+    with open_isolated_repository(home, comparison.commit) as git:
         listing = _DiffListing(comparison, await read_changed_files(git, comparison))
     listings = request.app[LISTING_CACHE_APP_KEY]
     listings.pop(listing.version, None)

@@ -135,8 +135,9 @@ async def stream_events(request: web.Request) -> web.StreamResponse:
             if answer.status != HTTPStatus.OK:
                 return await _copy_node_response(answer)
             await response.prepare(request)
-            agents = [_stream_agent_events(request.app[PAGE_APP_KEY], response)] if PAGE_APP_KEY in request.app else []
-            await run_until_first_ends(_relay_node_events(answer, response), *agents)
+            await run_until_first_ends(
+                _relay_node_events(answer, response), _stream_agent_events(request.app[PAGE_APP_KEY], response)
+            )
     except ResponseLost:
         if not response.prepared:  # otherwise the stream just ends, and the page connects again
             raise

@@ -16,7 +16,7 @@ from typing import Annotated
 import msgspec
 from aiohttp import web
 
-from cluster.agents.page.context import PAGE_APP_KEY
+from cluster.agents.page.context import get_requested_page
 from cluster.agents.page.responses import PageError, build_json_response
 from cluster.agents.policy.views.goal import ProposedTaskDraft, build_proposal_view
 from cluster.agents.policy.views.slices import run_with_event_loop_pauses
@@ -42,7 +42,7 @@ class EditedProposal(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 @routes.post("/local/proposal")
 async def post_proposal_preview(request: web.Request) -> web.Response:
     """Respond with the tasks as they would be added, with their dependency graph and their validation errors."""
-    page = request.app[PAGE_APP_KEY]
+    page = get_requested_page(request)
     try:
         edited = msgspec.json.decode(await request.read(), type=EditedProposal)
     except DECODE_OR_DEPTH_ERRORS as error:

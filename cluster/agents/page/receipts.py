@@ -10,14 +10,17 @@ from aiohttp import web
 
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.home import RepositoryHome, read_trusted_keys
-from cluster.agents.page.context import PAGE_APP_KEY
+from cluster.agents.page.context import get_requested_page
 from cluster.agents.page.responses import PageError, build_json_response, format_as_sentence, require_query_parameter
 from cluster.agents.policy.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.agents.receipts.audit import AuditRequirements, AuditResult, audit_history
 from cluster.agents.receipts.history import read_audited_history
+from cluster.agents.receipts.registry import read_identities
 from cluster.agents.receipts.text import describe_audited_merge
 from cluster.agents.receipts.trust import parse_trusted_keys
 from cluster.agents.receipts.verify import AuditedMerge
+from swoosh.guards import holds
+from swoosh.proposal import CLUSTER
 
 routes = web.RouteTableDef()
 
@@ -51,16 +54,24 @@ class ReceiptView(msgspec.Struct, frozen=True):
 @routes.get("/local/receipt")
 async def get_receipt(request: web.Request) -> web.Response:
     """Respond with the verified receipt of the task that the query parameter ``task`` names."""
-    page, name = request.app[PAGE_APP_KEY], require_query_parameter(request, "task")
+    page, name = get_requested_page(request), require_query_parameter(request, "task")
     rules, tasks = (await page.read_snapshot()).board
     if name not in tasks or not tasks[name].merged:
         raise PageError(HTTPStatus.NOT_FOUND, f"There is no merged task {to_one_line(name)}, and so no receipt.")
-    commit, branches = tasks[name].merged, SharedBranches(page.home.git_folder, page.home.remote)
+    commit, home = tasks[name].merged, await page.find_clone()
+    if home is None:
+        return build_json_response(ReceiptView(ReceiptStatus.MISSING, await page.explain_missing_clone(), commit))
+    branches = SharedBranches(home.git_folder, home.remote)
     if not await branches.fetch_commit_if_missing(commit):
         return build_json_response(
             ReceiptView(ReceiptStatus.MISSING, "This repository lacks the merge commit.", commit)
         )
-    audit, revision = await _audit_merge_with_its_batch(page.home, branches, commit, rules.target)
+    trusted = await read_trusted_keys(home)
+    if not page.is_own_project:  # only a clone that has joined has stored the user's key and those of the admins
+        identities = (await read_identities(page.board.client)).items()
+        trusted.append(page.board.client.principal)
+        trusted += [key for key, each in identities if holds(each, "admin", CLUSTER)]
+    audit, revision = await _audit_merge_with_its_batch(home, branches, commit, rules.target, trusted)
     merge = _find_audited_merge(audit, commit)
     faults = tuple(format_as_sentence(to_one_line(each.reason)) for each in audit.faults if each.commit == commit)
     is_ours = merge and (merge.project, merge.task, merge.submission) == (page.board.project, name, tasks[name].commit)
@@ -75,18 +86,19 @@ async def get_receipt(request: web.Request) -> web.Response:
         if merge
         else ()
     )
-    return build_json_response(ReceiptView(status, summary, commit, facts, faults, f"swoosh audit {revision}"))
+    options = "" if page.is_own_project else "".join(f" --trust {each}" for each in dict.fromkeys(trusted))
+    return build_json_response(ReceiptView(status, summary, commit, facts, faults, f"swoosh audit {revision}{options}"))
 
 
 async def _audit_merge_with_its_batch(
-    home: RepositoryHome, branches: SharedBranches, commit: str, target: str
+    home: RepositoryHome, branches: SharedBranches, commit: str, target: str, trusted: list[str]
 ) -> tuple[AuditResult, str]:
     """Audit the merge ``commit`` together with the later merges of its batch, because only the batch's last commit has
     the tree that was checked.
 
     Return the audit result and the audited revision range.
     """
-    trust = parse_trusted_keys(await read_trusted_keys(home))
+    trust = parse_trusted_keys(trusted)
     has_parent = await branches.has_commit(f"{commit}~1")
 
     async def until(end: str) -> tuple[AuditResult, str]:

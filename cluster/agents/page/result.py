@@ -10,7 +10,7 @@ import msgspec
 from aiohttp import web
 
 from cluster.agents.interfaces import RepositoryError
-from cluster.agents.page.context import PAGE_APP_KEY, PageContext
+from cluster.agents.page.context import PageContext, get_requested_page
 from cluster.agents.page.responses import PageError, build_json_response, format_as_sentence
 from cluster.agents.policy.status.result import WorkMissingFromUserBranch, summarize_untaken_work
 from cluster.agents.revert.request import revert_task
@@ -32,16 +32,20 @@ class UntakenWorkCache:
         self._last: dict[object, WorkMissingFromUserBranch] = {}
 
     async def get(self, page: PageContext, snapshot: FullBoardSnapshot) -> WorkMissingFromUserBranch | None:
-        """Return the work that the user has not taken yet, or None if git cannot be read now."""
+        """Return the work that the user has not taken yet, or None if there is no clone that git can read."""
         board, queue = snapshot.board, snapshot.queue
         try:
+            if (home := await page.find_clone()) is None:
+                return None
             key = (
-                await read_user_branch_tip(page.home, board.rules),
+                page.board.project,
+                await read_user_branch_tip(home, board.rules),
                 queue.commit,
                 board.count_in(TaskState.MERGED),
             )
             if key not in self._last:
-                self._last = {key: await read_work_missing_from_user_branch(page.home, board, queue)}
+                work = await read_work_missing_from_user_branch(home, board, queue, has_joined=page.is_own_project)
+                self._last = {key: work}
         except (RepositoryError, OSError):
             return None
         return self._last[key]
@@ -63,7 +67,7 @@ class _RevertRequest(msgspec.Struct, frozen=True):
 @routes.get("/local/result")
 async def get_untaken_work_view(request: web.Request) -> web.Response:
     """Respond with the view of the merged work that the user has not taken yet."""
-    page = request.app[PAGE_APP_KEY]
+    page = get_requested_page(request)
     snapshot = await page.read_snapshot()
     return build_json_response(
         summarize_untaken_work(snapshot.board, await request.app[OUTSTANDING_CACHE_APP_KEY].get(page, snapshot))
@@ -73,13 +77,15 @@ async def get_untaken_work_view(request: web.Request) -> web.Response:
 @routes.post("/local/actions/revert")
 async def post_revert(request: web.Request) -> web.Response:
     """Put the revert of a merged task into the merge queue. Unlike the other actions, it needs the repository."""
-    page, warnings = request.app[PAGE_APP_KEY], list[str]()
+    page, warnings = get_requested_page(request), list[str]()
     try:
         sent = msgspec.json.decode(await request.read(), type=_RevertRequest)
     except DECODE_OR_DEPTH_ERRORS as error:
         raise PageError(HTTPStatus.BAD_REQUEST, f"The request is not valid: {error}.") from None
+    home = await page.require_clone()
+    home.folder.mkdir(mode=0o700, exist_ok=True)
     try:
-        reverted = await revert_task(page.home, page.board, page.clock, sent.task, sent.reason, warnings.append)
+        reverted = await revert_task(home, page.board, page.clock, sent.task, sent.reason, warnings.append)
     except ValueError as error:
         raise PageError(HTTPStatus.CONFLICT, format_as_sentence(str(error))) from None
     return build_json_response({"message": reverted.message, "task": reverted.task, "warnings": warnings})

@@ -15,13 +15,14 @@ from pathlib import Path
 import msgspec
 from aiohttp import web
 
-from cluster.agents.page.context import PAGE_APP_KEY, PageContext
+from cluster.agents.page.context import PageContext, get_requested_page
 from cluster.agents.page.responses import PageError, build_json_response, require_query_parameter
 from cluster.agents.policy.views.markdown import MarkdownNode, parse_markdown_tree
 from cluster.agents.policy.views.slices import run_with_event_loop_pauses
+from cluster.agents.receipts.registry import read_identities
 from cluster.agents.transcripts import files, reader
 from cluster.agents.transcripts.entries import TranscriptEntry, TranscriptEntryKind
-from cluster.agents.transcripts.missing import explain_missing_transcript
+from cluster.agents.transcripts.missing import explain_missing_transcript, map_agents_to_machines
 
 routes = web.RouteTableDef()
 
@@ -59,7 +60,7 @@ class TranscriptSlice(msgspec.Struct, frozen=True):
 async def get_transcript(request: web.Request) -> web.Response:
     """Respond with the requested part of a transcript."""
     page, task, reviewer = (
-        request.app[PAGE_APP_KEY],
+        get_requested_page(request),
         require_query_parameter(request, "task"),
         request.query.get("reviewer") or None,
     )
@@ -68,9 +69,10 @@ async def get_transcript(request: web.Request) -> web.Response:
         raise PageError(HTTPStatus.BAD_REQUEST, "The request lacks the parameter attempt.")
     if not files.is_valid_transcript_name(name := files.build_transcript_name(task, attempt, reviewer)):
         raise PageError(HTTPStatus.BAD_REQUEST, "No task or reviewer can have this name.")
-    if request.query.get("project", page.board.project) != page.board.project:
+    if page.transcripts_folder is None:
+        await page.clock.sleep(WAIT_SECONDS if "wait" in request.query else 0)
         return build_json_response(
-            TranscriptSlice(missing="The transcripts of this project are in its own repository.")
+            TranscriptSlice(missing=await _explain_missing_transcript(page, task, attempt, reviewer))
         )
     output, version = files.get_raw_output_path(page.transcripts_folder, name), request.query.get("version")
     due = page.clock.monotonic() + (WAIT_SECONDS if "wait" in request.query else 0)
@@ -123,4 +125,5 @@ async def _explain_missing_transcript(page: PageContext, name: str, attempt: int
     task = (await page.read_snapshot()).board.tasks.get(name)
     if task is None:
         raise PageError(HTTPStatus.NOT_FOUND, f"There is no task {name}.")
-    return explain_missing_transcript(page.home, task, attempt, reviewer)
+    machines = map_agents_to_machines(await read_identities(page.board.client))
+    return explain_missing_transcript(page.home if page.is_own_project else None, task, attempt, reviewer, machines)

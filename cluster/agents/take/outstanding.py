@@ -25,10 +25,11 @@ TAKE_COMMAND = "swoosh take"
 
 
 async def read_work_missing_from_user_branch(
-    home: RepositoryHome, board: BoardSnapshot, queue: MergeQueue
+    home: RepositoryHome, board: BoardSnapshot, queue: MergeQueue, *, has_joined: bool = True
 ) -> WorkMissingFromUserBranch:
     """Return the merged tasks that the user's branch lacks, their total size, and the command that takes them.
 
+    `swoosh take` works only in a clone that ``has_joined`` the project.
     Raise ``RepositoryError`` if git fails, or if the remote is unavailable.
     """
     from cluster.agents.take.untaken import compare_with_target
@@ -48,7 +49,7 @@ async def read_work_missing_from_user_branch(
     size = ChangeSize(len(counts), sum(added for added, _ in counts), sum(removed for _, removed in counts))
     command = (
         (await build_manual_merge_advice(home, rules)).command
-        if rules.delivery or home.top == home.git_folder
+        if rules.delivery or home.top == home.git_folder or not has_joined
         else TAKE_COMMAND
     )
     return WorkMissingFromUserBranch(tuple(dict.fromkeys(tasks)), size, command, is_outdated)

@@ -13,9 +13,21 @@ const BAD_GATEWAY = 502;
 /** What this server can do: `can_act`, its `project` and the `user`. It is filled before a view is mounted. */
 export const session = {};
 
-/** Whether this server can act in a project, and show its code and transcripts. */
+/** Whether the key of this server may act in a project. */
 export function canAct(project) {
-  return Boolean(session.can_act) && session.project === project;
+  return Boolean(session.can_act && project) && (session.projects?.includes(project) ?? true);
+}
+
+/** Whether a command on the user's machine serves the page. Only then are there the routes `local/…`. */
+export function isLocal() {
+  return Boolean(session.command);
+}
+
+let shownProject = null;
+
+/** Names the project that the routes `local/…` are asked about from now on. */
+export function showProject(project) {
+  shownProject = project;
 }
 
 /** An answer other than success. `status` is 0 if none came, and `message` is a sentence for the user. */
@@ -53,8 +65,9 @@ export function token() {
 
 /** The successful `Response` for a path. Values of the query that are null or undefined are left out. */
 export async function request(path, query = {}, options = {}) {
+  const all = path.startsWith("local/") ? { project: shownProject, ...query } : query;
   const asked = String(
-    new URLSearchParams(Object.entries(query).filter(([, value]) => value !== null && value !== undefined)),
+    new URLSearchParams(Object.entries(all).filter(([, value]) => value !== null && value !== undefined)),
   );
   const headers = { ...options.headers, ...(token() && { Authorization: `Bearer ${token()}` }) };
   const response = await fetch(asked ? `${path}?${asked}` : path, { ...options, headers }).catch(noAnswer);

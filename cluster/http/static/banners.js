@@ -45,8 +45,8 @@ function draw() {
 }
 
 function awayBanner() {
-  const what = session.can_act
-    ? [element("code", {}, "swoosh up"), " does not answer."]
+  const what = session.command
+    ? [element("code", {}, session.command), " does not answer."]
     : "The server cannot be reached.";
   return notice(
     "bad",

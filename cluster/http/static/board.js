@@ -1,7 +1,7 @@
 // The first screen of a project: what needs a person, the result so far, the board, the agents and the merge queue.
 
 import { run } from "./actions.js";
-import { canAct } from "./api.js";
+import { canAct, isLocal } from "./api.js";
 import { briefSection } from "./brief.js";
 import { columnsSection } from "./columns.js";
 import { element, render } from "./dom.js";
@@ -102,7 +102,7 @@ export function mount(place, { project, query }) {
     result = news;
     if (board) draw();
   };
-  const reading = canAct(project) ? followResult(receive) : null;
+  const reading = isLocal() ? followResult(receive) : null;
   const review = () => {
     const first = board?.needs.find((need) => need.actions.includes("approve"));
     if (first) location.assign(taskHref(project, first.task));

@@ -168,7 +168,10 @@ class Diff {
     const failure = this.#error && notice("bad", element("div", { class: "row", role: "alert" }, element("span", {}, withCode(this.#error.message)), retry));
     this.#setKeys();
     if (!data) return render(this.root, failure ?? element("p", { class: "diff-loading muted" }, "Loading the changes…"));
-    if (data.nothing) return render(this.root, failure, empty("diff", "No changes to show", data.nothing));
+    if (data.nothing) {
+      const why = element("p", {}, withCode(data.nothing));
+      return render(this.root, failure, empty("diff", data.title ?? "No changes to show", why));
+    }
     this.list.hidden = !data.files.length;
     render(
       this.root,

@@ -1,7 +1,7 @@
 // What surrounds every view: the top bar, the document's title, and the shortcuts that work everywhere.
 
 import { run } from "./actions.js";
-import { canAct, session } from "./api.js";
+import { canAct, isLocal, session, showProject } from "./api.js";
 import { showFailure, watchHealth } from "./banners.js";
 import { element, find, render } from "./dom.js";
 import { followedProject, onBoard } from "./feed.js";
@@ -31,6 +31,7 @@ export function showFrame(shown) {
   if (board?.project !== followed) board = null;
   if (next !== project || find("#bar").hidden) {
     project = next;
+    showProject(project);
     offerShortcuts();
   }
   if (!followed) showFailure(null);
@@ -148,8 +149,10 @@ function usage() {
 
 function actions() {
   if (!canAct(project)) {
-    if (session.can_judge) return null;
-    const hint = "This page is read-only. Run `swoosh open` in the repository for the page with actions.";
+    if (session.can_act && !project) return null;
+    const hint = isLocal()
+      ? "Your key may only read this project."
+      : "This page is read-only. Run `swoosh open` with your key for the page with actions.";
     return element("span", { class: "row", title: hint }, badge("Read-only", "neutral", "lock"));
   }
   const [name, label, iconName] = board?.pause ? ["resume", "Resume", "play"] : ["pause", "Pause", "pause"];

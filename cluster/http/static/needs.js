@@ -1,7 +1,7 @@
 // "Needs you": what waits for a person, each with its action beside it. A read-only page shows the command instead.
 
 import { run } from "./actions.js";
-import { canAct } from "./api.js";
+import { canAct, isLocal } from "./api.js";
 import { element } from "./dom.js";
 import { ago, count, withCode } from "./format.js";
 import { answerForm, requestForm } from "./forms.js";
@@ -22,7 +22,7 @@ export function needsSection({ project, needs, needs_total: total, all_done: all
       icon("check-circle", "good"),
       element("h2", { id: "needs-title" }, title),
       element("p", { class: "muted" }, text),
-      allDone && !canAct(project) && element("span", { class: "push" }, command("swoosh report")),
+      allDone && !isLocal() && element("span", { class: "push" }, command("swoosh report")),
     ];
     return element("section", attributes, element("div", { class: "row needs-none" }, head));
   }
@@ -43,7 +43,7 @@ export function needsSection({ project, needs, needs_total: total, all_done: all
       { class: "card-head" },
       element("h2", { id: "needs-title" }, "Needs you"),
       element("span", { class: "bar-needs" }, count(total)),
-      !canAct(project) && readOnly,
+      !isLocal() && readOnly,
     ),
     element(
       "ol",

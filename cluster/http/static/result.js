@@ -1,6 +1,6 @@
 // The work that the user has not taken yet: what to read first, what it amounts to, and the view with its whole diff.
 
-import { canAct, get, live } from "./api.js";
+import { get, isLocal, live } from "./api.js";
 import { mount as mountDiff } from "./diff.js";
 import { element, render } from "./dom.js";
 import { count, plural } from "./format.js";
@@ -12,7 +12,7 @@ const SERIOUS_SHOWN = 15;
 const GAP_MS = 2_000; // each answer asks git
 const PATIENCE_MS = 60_000; // the server may have to ask the remote
 
-/** Calls back with each new result of the server's own project. Returns `{stop}`. */
+/** Calls back with each new result of the project that is shown. Returns `{stop}`. */
 export function followResult(draw) {
   return live(() => get("local/result", {}, { patience: PATIENCE_MS }), draw, { gapMs: GAP_MS });
 }
@@ -120,7 +120,7 @@ function figures({ tasks, size, tests, usage, command: take }, project) {
     { class: "result-figures" },
     size
       ? figure("Not in your branch yet", `${plural(tasks.length, "task")}, ${plural(size.files, "file")}`, lines)
-      : figure("Merged", plural(tasks.length, "task"), "Git could not tell which of them you have taken"),
+      : figure("Merged", plural(tasks.length, "task"), "Only a clone can tell which of them you have taken"),
     figure("Passing tests", tests.text, tests.detail),
     figure("Cost", usage.cost_text, usage.tokens !== null && `${usage.tokens_text} tokens`),
     take && figure("To take it, run", command(take)),
@@ -133,7 +133,7 @@ export function mount(place, { project }) {
   const content = element("div", { class: "task-content" });
   place.classList.add("task-page");
   render(place, heading, content);
-  if (!canAct(project)) {
+  if (!isLocal()) {
     render(content, empty("diff", "Nodes do not have the repository", command("swoosh report --diff")));
     return { unmount() {} };
   }

@@ -45,7 +45,7 @@ function attemptCard(
     ),
     element("span", { class: "task-fact" }, icon("coin"), used.text),
   ];
-  const heading = page.canAct ? page.foldButton(key, title) : element("h2", {}, title);
+  const heading = page.isLocal ? page.foldButton(key, title) : element("h2", {}, title);
   const options = { project: page.project, task: page.task, attempt: number, role, agent, running };
   return element(
     "section",
@@ -58,7 +58,7 @@ function attemptCard(
       element("div", { class: "row task-figures" }, figures),
     ),
     reason && element("div", { class: "task-entry-text", key: "reason", tabindex: 0 }, written(reason)),
-    page.canAct && isOpen && page.slots.slot(key, mountTranscript, options),
+    page.isLocal && isOpen && page.slots.slot(key, mountTranscript, options),
   );
 }
 

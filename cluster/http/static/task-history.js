@@ -71,7 +71,7 @@ export function checks(page) {
 }
 
 function checkCard(page, { number, status, subject, result, ended_ms, output: hash }, opensAtFirst) {
-  const [key, title, hasOutput] = [`check ${number}`, `Check ${number}`, page.canAct && hash !== null];
+  const [key, title, hasOutput] = [`check ${number}`, `Check ${number}`, page.isLocal && hash !== null];
   const isOpen = hasOutput && page.isUnfolded(key, opensAtFirst);
   const draw = ({ text }) => output(text || "The check has printed nothing.");
   const figures = [
@@ -96,8 +96,8 @@ function checkCard(page, { number, status, subject, result, ended_ms, output: ha
 
 // --- the receipt -----------------------------------------------------------------------------------------------------
 
-export function receipt({ view, task, canAct, slots }) {
-  if (!canAct)
+export function receipt({ view, task, isLocal, slots }) {
+  if (!isLocal)
     return empty(
       "shield",
       "The receipt is in the merge commit",
@@ -117,7 +117,7 @@ function audited({ status, summary, commit, facts: rows, faults, command: verify
     { class: "stack" },
     notice(
       RECEIPT_TONES[status],
-      summary,
+      element("p", {}, withCode(summary)),
       faults.length > 0 &&
         element(
           "ul",

@@ -4,7 +4,7 @@
 // until they load the next, and a verdict names the one on the screen.
 
 import { run } from "./actions.js";
-import { canAct, get, live } from "./api.js";
+import { canAct, get, isLocal, live } from "./api.js";
 import { mount as mountDiff } from "./diff.js";
 import { element, render } from "./dom.js";
 import { ago, shortCommit, withCode } from "./format.js";
@@ -56,6 +56,7 @@ class TaskPage {
   constructor(root, route) {
     Object.assign(this, { root, route, project: route.project, task: route.task });
     this.canAct = canAct(route.project);
+    this.isLocal = isLocal();
     this.question = new Question(this);
     this.plan = new Plan(this);
     this.review = new Review(this);
@@ -148,7 +149,7 @@ class TaskPage {
     this.view = view;
     if (!isBeingRead || !this.isStale) this.#takeSubmission();
     this.#hasShownReview ||= view.card.state === "DONE";
-    this.#firstTab ??= firstTab(view, this.canAct);
+    this.#firstTab ??= firstTab(view);
     this.draw();
   }
 
@@ -186,12 +187,12 @@ function hasPlan({ goal, submission }) {
 }
 
 /** The tab that a task's state calls for, if the address names none. */
-function firstTab(view, isLocal) {
+function firstTab(view) {
   const { submission } = view;
   const { state } = view.card;
   if (hasPlan(view) && ["DONE", "ACCEPTED"].includes(state)) return "plan";
-  if (state === "DONE" && submission.commit && isLocal) return "changes";
-  return state === "CLAIMED" && isLocal ? "attempts" : "overview";
+  if (state === "DONE" && submission.commit && isLocal()) return "changes";
+  return state === "CLAIMED" && isLocal() ? "attempts" : "overview";
 }
 
 function header(page) {
@@ -267,6 +268,7 @@ function pointedOut(title, lines) {
 }
 
 function readOnly(view) {
+  if (isLocal()) return notice("neutral", "Your key may only read this project. Actions need the role operator.");
   const where = [
     "This page is read-only. For the diff, the transcripts and the actions, run ",
     element("code", {}, "swoosh open"),
@@ -321,7 +323,7 @@ function changes(page) {
         ),
       ),
     ];
-  if (!page.canAct) {
+  if (!page.isLocal) {
     if (!submission) return empty("diff", "No changes yet", "No agent has submitted work for this task.");
     return [
       note,
@@ -333,6 +335,6 @@ function changes(page) {
       ),
     ];
   }
-  const canComment = view.card.state === "DONE" && !page.isStale;
+  const canComment = page.canAct && view.card.state === "DONE" && !page.isStale;
   return [note, page.slots.slot("diff", mountDiff, { project, task, commit: submission?.commit ?? "", canComment })];
 }

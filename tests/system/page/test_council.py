@@ -4,8 +4,10 @@ import pytest
 from playwright.async_api import expect
 
 from cluster.agents.page.address import PAGE_PORT_RANGE
+from cluster.agents.page.context import PageContext
 from cluster.agents.page.operator_page import serve_operator_page
-from swoosh.client import Client, Key
+from cluster.runtime.clock import SystemClock
+from swoosh.client import Board, Client, Key
 from tests.helpers.council_desk import CouncilDesk
 from tests.helpers.desk import KEYS
 from tests.helpers.node_page import MARKUP, serving
@@ -30,7 +32,8 @@ async def test_an_operator_judges_the_tasks_of_a_council(context, page, watch):
         await expect(environment.locator(".station.skipped")).to_have_text(["allocate", "provision", "healthcheck"])
         await expect(page.get_by_role("img", name="Execution: in review")).to_contain_text("reverb")
 
-        async with serve_operator_page(client, [url.rstrip("/")], None, PAGE_PORT_RANGE, "atlas") as address:
+        served = PageContext(None, Board(client, "atlas"), SystemClock(), pytest.fail, is_own_project=False)
+        async with serve_operator_page(served, [url.rstrip("/")], None, PAGE_PORT_RANGE, "atlas") as address:
             await page.goto(address)
             lexer, parser = (page.locator("#council-tasks li", has_text=name) for name in ("lexer", "parser"))
             await expect(lexer.locator(".result")).to_have_text(MARKUP)

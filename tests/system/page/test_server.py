@@ -98,7 +98,7 @@ async def test_a_repository_that_has_joined_a_cluster_has_a_page_too(up, tmp_pat
             "--join", up.node_url, "--key", up.home.folder / "key.pem", "--project", "other", "--day-budget", "2M"
         )
         assert "Budgets:      2M tokens for each day" in other.program.read_log()
-        session = {"can_act": True, "can_judge": True, "project": "other", "user": "person"}
+        session = {"can_act": True, "can_judge": True, "project": "other", "user": "person", "command": "swoosh up"}
         assert (await other.get("view/session"))[1] == session
         assert (await other.act("add", title="Elsewhere", idem_key="add"))[0] == 200
         status, state = await other.get("state", project="other", projection="Tasks")

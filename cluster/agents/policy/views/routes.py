@@ -9,6 +9,7 @@ A server reads the ``project`` parameter itself, makes a ``BoardViewInputs`` of 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from enum import StrEnum
 from functools import partial
 
 import msgspec
@@ -30,20 +31,31 @@ class UnknownTaskError(LookupError):
     """The board has no such task. The error message is a sentence for the user."""
 
 
+class PageCommand(StrEnum):
+    """Names the commands that serve the page with a person's key."""
+
+    UP = "swoosh up"
+    OPEN = "swoosh open"
+
+
 class PageServerCapabilities(msgspec.Struct, frozen=True):
     """Is the response to ``GET view/session``, and says what the server of the web page can do.
 
     Attributes:
-        can_act: The server has the routes ``local/…``, with actions, diffs and transcripts.
-        project: The server has those routes for this project.
+        can_act: The server has a key that may change a board.
+        project: The page begins with this project.
         user: The server signs actions as this user.
-        can_judge: The server accepts verdicts on the tasks of councils, in any project.
+        can_judge: The server accepts verdicts on the tasks of councils.
+        projects: The key is limited to these projects.
+        command: This command is the server. Unlike a node, it has the routes ``local/…``.
     """
 
     can_act: bool = False
     project: str | None = None
     user: str | None = None
     can_judge: bool = False
+    projects: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    command: PageCommand | msgspec.UnsetType = msgspec.UNSET
 
 
 def select_view_builder(name: str, query: Mapping[str, str]) -> Callable[[BoardViewInputs], Sliced[msgspec.Struct]]:

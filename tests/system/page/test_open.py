@@ -1,0 +1,102 @@
+"""`swoosh open` serves the whole page on a machine that runs no agents, with a clone and without one."""
+
+import asyncio
+import json
+
+import pytest
+from playwright.async_api import expect
+
+from cluster.agents.policy.plans.goals import NewGoal
+from tests.helpers.caller_tls import Authority
+from tests.helpers.machines import machine, until
+from tests.helpers.page import assert_accessible
+
+__all__ = ["machine"]
+pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(600)]
+
+PLAN = {"tasks": [{"id": "coast", "title": "Draw the coast", "acceptance": ["It is drawn"]}]}
+WORK = f"""
+if test -n "$SWOOSH_PLAN_FILE"; then echo '{json.dumps(PLAN)}' > "$SWOOSH_PLAN_FILE"
+elif grep -q Turquoise "$SWOOSH_TASK_FILE"; then echo 'a turquoise line' > coast.txt
+else echo 'QUESTION: Which colour?'
+fi"""
+
+
+async def open_page(page, person, options, folder=None):
+    server = person.starts(f"swoosh open --print {options}", folder)
+    await asyncio.to_thread(server.wait_for_log_pattern, "Ctrl-C")
+    await page.goto(address := next(word for word in server.read_log().split() if "#token=" in word))
+    return address.partition("#")[0]
+
+
+async def test_a_goal_is_steered_from_another_machine_over_tls(found, machine, page, tmp_path):
+    cluster, authority, remote = found(nodes=1), Authority(tmp_path / "tls"), tmp_path / "atlas.git"
+    authority.issue()
+    tls = f'[http]\ntls_certificate = "{authority.certificate}"\ntls_key = "{authority.key}"\n'
+    for file in cluster.directory.glob("*/swoosh.toml"):
+        file.write_text(file.read_text().replace("[http]\n", tls))
+    cluster.start()
+    ada, runner = machine("ada"), machine("runner", work=WORK)
+    for each in ada, runner:
+        each.variables["SSL_CERT_FILE"] = str(authority.file)
+    (settings := ada.home / ".config/swoosh").mkdir(parents=True)
+    endpoints = json.dumps(list(cluster.endpoints)).replace("http:", "https:")
+    (settings / "team.toml").write_text(f'endpoints = {endpoints}\nkey = "{cluster.keys}/operator.pem"\n')
+    ada.sh(
+        f"git init -qb main . && git commit -qm Start --allow-empty && git clone -q --bare . {remote}; rm -rf .git",
+        ada.home,
+    )
+    ada.clone(remote.as_uri())
+    until("a healthy cluster", lambda: ada.tries("swoosh health --cluster team").returncode == 0)
+    admin, project = f"--cluster team --key {cluster.keys}/admin.pem", {"brief": "Maps", "repository": remote.as_uri()}
+    ada.sh(f"swoosh propose PROJECT_CREATED --cluster team --project atlas --inputs '{json.dumps(project)}'")
+    invitation = json.loads(ada.sh(f"swoosh invite runner-1 --project atlas {admin} -o json"))["invitation"]
+    joining = f"swoosh join {invitation} --agent claude --count 1 --protect coast.txt --sandbox off --check true"
+    await asyncio.to_thread(runner.starts(joining, runner.folder).wait_for_log_pattern, "Watch it")
+
+    url = await open_page(page, ada, "--cluster team", ada.home)
+    await page.goto(f"{url}#/atlas")
+    await page.get_by_role("button", name="Plan a goal").first.click()
+    await page.get_by_role("dialog").get_by_role("textbox").fill("Draw a map")
+    await page.keyboard.press("Control+Enter")
+    await page.goto(f"{url}#/atlas/tasks/{NewGoal.from_text('Draw a map').id}/plan")
+    await page.get_by_role("button", name="Accept").click()
+    await page.get_by_role("dialog").get_by_role("button", name="Accept").click()
+    await expect(page.get_by_role("button", name="Accept")).to_have_count(0)
+    await page.goto(f"{url}#/atlas/tasks/coast")
+    await page.locator(".task-question").get_by_role("textbox").fill("Turquoise")
+    await page.keyboard.press("Control+Enter")
+    await page.get_by_role("button", name="Approve").wait_for()
+    await page.get_by_role("link", name="Changes").click()
+    await expect(page.locator("main")).to_contain_text(f"in a clone of {remote.as_uri()}")
+    await page.screenshot(path="/var/tmp/board-scratch/1.png")
+
+    url = await open_page(page, ada, "coast --cluster team")
+    await expect(page.locator("main")).to_contain_text("a turquoise line")
+    await page.screenshot(path="/var/tmp/board-scratch/2.png")
+    await page.get_by_role("link", name="Attempts").click()
+    await expect(page.locator("main")).to_contain_text("worked on runner-1, and its transcript is")
+    await page.screenshot(path="/var/tmp/board-scratch/3.png")
+    await assert_accessible(page)
+    await page.get_by_role("button", name="Approve").click()
+    await page.get_by_role("dialog").get_by_role("button", name="Approve").click()
+    await expect(page.get_by_role("button", name="Approve")).to_have_count(0)
+    await page.goto(f"{url}#/atlas")
+    await expect(page.locator("#result")).to_contain_text("1 task, 1 file")
+    await page.screenshot(path="/var/tmp/board-scratch/4.png")
+    await page.goto(f"{url}#/atlas/tasks/coast/receipt")
+    await expect(page.locator("main")).to_contain_text("signed by trusted keys")
+    await page.get_by_role("button", name="Revert").click()
+    await page.get_by_role("dialog").get_by_role("button", name="Revert").click()
+    await asyncio.to_thread(until, "the revert", lambda: not ada.sh(f"git -C {remote} ls-tree swoosh/merged"), runner)
+
+    ada.sh(
+        f"swoosh keys new ../eve.pem && swoosh identity add eve $(swoosh keys show ../eve.pem) --role reader {admin}"
+    )
+    url = await open_page(page, ada, "coast --cluster team --key ../eve.pem")
+    await page.get_by_role("link", name="Changes").click()
+    await expect(page.locator("main")).to_contain_text("a turquoise line")
+    await expect(page.locator("main")).to_contain_text("Your key may only read")
+    await page.screenshot(path="/var/tmp/board-scratch/5.png")
+    await expect(page.get_by_role("button", name="Add task")).to_have_count(0)
+    await page.close()
