@@ -77,6 +77,7 @@ gates:
       TASK_RULES_CHANGED: [protection_tightens]
       BUDGETS_SET: [budgets_tighten]
       TASKS_ADDED: [forge_reports]
+      REPOSITORY_IDENTIFIED: [forge_reports]
       TASK_EDITED: [forge_reports, task_follows_issue]
     code: QUARANTINED
   - name: paused
@@ -120,8 +121,8 @@ project:
       from: [ABSENT]
       to: CREATED
       by: [proposer:any, operator, node, admin]
-      inputs: DescribedProject
-      effect: create_project
+      inputs: ProjectWithRepositoryId
+      effect: create_project_v2
       why: Creates a project, with its brief (what it is for), its repository and the roles that it needs.
     PROJECT_CLOSED:
       region: lifecycle

@@ -3226,6 +3226,7 @@ components:
         "repository": {"type": "string", "maxLength": 512, "description": "The address of your git repository. Empty means none."}
         "planned_roles": {"type": "array", "items": {"type": "string"}, "maxItems": 64, "description": "The distinct roles that the council needs, chosen freely: each 1 to 128 printable ASCII characters without spaces. `formation` requires at least one."}
         "formation": {"anyOf": [{"$ref": "#/components/schemas/CouncilFormationWithDescriptionsInput"}, {"type": "null"}], "description": "Send this to have the cluster form the council by itself. With null, it does not."}
+        "repository_id": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The forge's id for the repository, if you know it. The repository is then recognized under a new name too."}
       additionalProperties: false
       examples: [{"brief": "Draw maps from GeoJSON files.", "repository": "https://git.example.com/maps/atlas.git", "planned_roles": ["architect", "developer"]}]
 
@@ -6567,6 +6568,7 @@ components:
         "Repository": {"type": "string", "description": "The address of the project's repository, or empty."}
         "PlannedRoles": {"type": "array", "items": {"type": "string"}, "description": "The council roles that the project was created with. Those in force are `Council.PlannedRoles`."}
         "Formation": {"anyOf": [{"$ref": "#/components/schemas/FormationState"}, {"type": "null"}], "description": "Set if the cluster was asked to form the council by itself, or null. The one in force is `Council.Formation`."}
+        "RepositoryID": {"type": "string", "description": "The forge's id for the repository, if it was known. `Tasks.Rules.Repository` replaces it once that is set."}
 
     LifecycleState:
       description: "Records which stage the project as a whole is in, and why and by whom it was closed."

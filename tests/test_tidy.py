@@ -267,6 +267,7 @@ PLACES = (
             "cluster/from_whoosh/names.py",
             "cluster/http/whoosh/ingest.py",
             "cluster/http/whoosh/webhooks.py",
+            "cluster/agents/forges/tracking.py",
             "cluster/node/indexes.py",
             "cluster/node/look_back.py",
         ),
@@ -479,6 +480,7 @@ def test_the_core_never_walks_a_set_unsorted() -> None:
 SDK_KNOWS = re.compile(
     r"swoosh\.(?:client|canonical|signing|hlc|hashing|proposal|facts|principal|outcome|errors|limits|old_names"
     r"|board_council\.BoardCouncil|read_tokens|statements|state\.(?:AgentPool|AnsweredQuestion|BoardTask|Budget|Choice|Delivery|LineComment|MergeQueue"
+    r"|RepositoryIdentity"
     r"|ConflictSource|Criterion|CriterionResult|EvidenceRun|Finding|MergeWarning|PullContent|RebuildAnswer|Unpushed"
     r"|ProjectUsage|ProposedTask|PullState|TaskRules|Usage|ProjectHold))\b"
 )

@@ -401,16 +401,16 @@ async def read_trusted_keys(home: RepositoryHome) -> list[str]:
     return [*home.list_trusted_keys(), *" ".join(configured).split()]
 
 
-async def open_cached_clone(address: str, *, owner: str = "") -> RepositoryHome:
+async def open_cached_clone(address: str, *, owner: str = "", moved_to: str | None = None) -> RepositoryHome:
     """Return the ``RepositoryHome`` of a local cached clone of the remote repository at ``address``.
 
     The clone is a bare repository in the user's cache, and is created on first use. It fetches the remote's branches
-    when they are needed. Each ``owner`` has a separate clone.
+    when they are needed. Each ``owner`` has a separate clone, which stays if the repository has ``moved_to`` elsewhere.
     """
     folder = _get_repository_cache_folder(address + owner, address.rstrip("/").rpartition("/")[2]) / "clone.git"
     folder.mkdir(parents=True, exist_ok=True)
     await run_git_in_folder(folder, "init", "--quiet", "--bare")
-    await run_git_in_folder(folder, "config", "remote.origin.url", address)
+    await run_git_in_folder(folder, "config", "remote.origin.url", moved_to or address)
     await run_git_in_folder(folder, "config", "swoosh.remote", "origin")
     return await find_repository_home(folder)
 

@@ -16,6 +16,7 @@ from cluster.agents.local.project import read_repository_address
 from cluster.agents.local.runner_project import choose_project_for_repository, give_project_to_runners
 from cluster.agents.names import to_agent_name
 from cluster.agents.policy.startup.start import ProjectRights
+from cluster.agents.project_repository import read_project_repository
 from cluster.cli.connection import CommandConnection, add_connection_options
 from cluster.cli.join import create_address_option, is_loopback_url, warn_of_plain_http
 from cluster.cli.messages import exit_with_error, print_message
@@ -27,7 +28,7 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists
 from cluster.runtime.randomness import SystemEntropy
 from swoosh import limits
-from swoosh.client import Client, Key
+from swoosh.client import Board, Client, Key
 from swoosh.hlc import duration_text
 
 HOUR_MS = 3_600_000
@@ -149,7 +150,8 @@ async def _find_shared_remote_url(client: Client, home: RepositoryHome | None, p
         )
     if home is not None:
         return await read_repository_address(home)
-    named: str = (await fetch_state_or_exit(client, project, "Meta")).projection["Meta"]["Repository"]
+    await fetch_state_or_exit(client, project, "Meta")
+    named = (await read_project_repository(Board(client, project))).current
     if not named:
         raise ValueError(f"the project {project} names no repository; invite from a clone, or name another --project")
     return named

@@ -9,6 +9,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from swoosh.limits import ADDRESS_CHARS_MAX
+from swoosh.state import RepositoryIdentity
 
 ALLOWED_GIT_SCHEMES = ("file", "git", "http", "https", "ssh")
 _COMMIT_DIGITS_MAX = 64
@@ -50,6 +51,11 @@ def normalize_repository_address(address: str) -> str:
     except ValueError:
         return address
     return f"{host}/{path}".lower() if host and path else address
+
+
+def qualify_repository_id(repository: RepositoryIdentity) -> str:
+    """Return a repository's id together with its forge's host, since forges use the same ids."""
+    return f"{normalize_repository_address(repository.address).partition('/')[0]} {repository.id}"
 
 
 def is_same_repository(one: str, other: str) -> bool:

@@ -15,11 +15,12 @@ from collections.abc import Sequence
 from sys import intern
 from typing import Any, NamedTuple, TypeVar
 
-from cluster.network.repositories import normalize_repository_address
+from cluster.network.repositories import normalize_repository_address, qualify_repository_id
 from cluster.runtime.clock import Clock
 from swoosh.machine import Applied, Machine
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
-from swoosh.state import as_project
+from swoosh.regions.board.repository import get_repository_identity
+from swoosh.state import RepositoryIdentity, as_project
 
 PROJECTS_BETWEEN_PAUSES = 8
 
@@ -74,6 +75,16 @@ class ProjectIndexEntry(NamedTuple):
     is_closed: bool = False
     is_made_for_brief: bool = False
     """Its council works on the board, for the one brief with which a webhook or a request has created it."""
+    identity: RepositoryIdentity | None = None
+
+    @property
+    def repository_keys(self) -> set[str]:
+        """Return the keys under which the project is listed: its repository's addresses and id."""
+        addresses = filter(None, (self.repository, *(self.identity.addresses if self.identity else ())))
+        return {
+            *map(normalize_repository_address, addresses),
+            *map(qualify_repository_id, filter(None, [self.identity])),
+        }
 
 
 class ProjectIndex(LazyProjectIndex):
@@ -87,11 +98,16 @@ class ProjectIndex(LazyProjectIndex):
         self._by_repository: dict[str, list[str]] = {}
         self._by_member: dict[str, list[str]] = {}
 
-    def find_by_repository(self, address: str) -> Sequence[str]:
-        """Return the ids of the projects whose repository is at ``address``, ignoring differences in how the
-        address is spelled.
+    def find_by_repository(self, addresses: Sequence[str], identity: RepositoryIdentity | None = None) -> list[str]:
+        """Return the projects whose repository has this ``identity``, or else has had one of the ``addresses``.
+
+        The spelling of an address does not matter. A repository that is known to have another id does not match.
         """
-        return self._by_repository.get(normalize_repository_address(address), ())
+        found = {name for each in addresses for name in self._by_repository.get(normalize_repository_address(each), ())}
+        if identity:
+            found = {name for name in found if not (known := self._entries[name].identity) or known.id == identity.id}
+            found.update(self._by_repository.get(qualify_repository_id(identity), ()))
+        return sorted(found)
 
     def find_by_council_member(self, principal: str) -> Sequence[str]:
         """Return the projects in which the principal is a member of the council."""
@@ -107,16 +123,18 @@ class ProjectIndex(LazyProjectIndex):
         regions = as_project(outline.regions)
         members = tuple(IndexedMember(intern(each.principal), intern(each.role)) for each in regions.council.members)
         for_brief = bool(regions.meta.formation and regions.council.board)
-        new = ProjectIndexEntry(regions.meta.repository, members, regions.lifecycle.phase == "TERMINATED", for_brief)
+        identity = get_repository_identity(regions.meta, regions.tasks.rules)
+        new = ProjectIndexEntry(
+            regions.meta.repository, members, regions.lifecycle.phase == "TERMINATED", for_brief, identity
+        )
         old, self._entries[project_id] = self._entries.get(project_id, ProjectIndexEntry()), new
         insert_or_remove_key(self.ids, project_id, True)
         if old == new:
             return
         insert_or_remove_key(self.with_council, project_id, bool(members))
         for entry, is_included in ((old, False), (new, True)):
-            if entry.repository:
-                listed = self._by_repository.setdefault(normalize_repository_address(entry.repository), [])
-                insert_or_remove_key(listed, project_id, is_included)
+            for key in entry.repository_keys:
+                insert_or_remove_key(self._by_repository.setdefault(key, []), project_id, is_included)
             for member in entry.members:
                 insert_or_remove_key(self._by_member.setdefault(member.principal, []), project_id, is_included)
 

@@ -170,11 +170,20 @@ def is_valid_name(value: str) -> bool:
     return 0 < len(value) <= limits.NAME_CHARS_MAX and is_printable(value)
 
 
-def derive_issue_project_id(repository: str, number: int | str) -> str:
+def is_project_of_issue(project: str, repository: str, repository_id: str | None, number: int | str) -> bool:
+    """Return whether ``project`` was made for a Design Brief issue, when its repository was at this address."""
+    path = "/".join(repository.lower().removesuffix(".git").replace(":", "/").split("/")[-2:])
+    return project in (derive_issue_project_id(path, number, each) for each in (None, repository_id))
+
+
+def derive_issue_project_id(repository: str, number: int | str, repository_id: str | None = None) -> str:
     """Derive the id of the project for a Design Brief issue in ``repository``, which is ``owner/name`` in lower case.
 
     If the owner's name has a dot, another repository could have the same id, so a hash is appended.
+    Give the ``repository_id`` if an earlier repository of the same name has taken the usual id.
     """
+    if repository_id:
+        return derive_project_id(f"{repository}-{number} {repository_id}")
     has_dot = "." in repository.partition("/")[0] and "/" in repository
     return derive_project_id(f"{repository if has_dot else repository.replace('/', '.')}-{number}")
 

@@ -7,9 +7,9 @@ all record the same data.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Annotated, Any, Protocol
+from typing import Annotated, Any
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import replace
 
 from swoosh import limits, state
@@ -17,9 +17,9 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.guards import find_pending_asset
 from swoosh.inputs import (
     CouncilFormationWithDescriptions,
-    Formation,
     Inputs,
     Reason,
+    Word,
     check_distinct,
     check_names,
 )
@@ -27,7 +27,7 @@ from swoosh.schema import SCHEMA_HASH
 
 
 @inputs
-class DescribedProject(Inputs, frozen=True):
+class ProjectWithRepositoryId(Inputs, frozen=True):
     """Says what the project is for, where its code lives, which roles it needs, and whether the cluster fills them."""
 
     brief: Annotated[str, Meta(min_length=1, max_length=limits.BRIEF_CHARS_MAX)]
@@ -39,6 +39,8 @@ class DescribedProject(Inputs, frozen=True):
     spaces. ``formation`` requires at least one."""
     formation: CouncilFormationWithDescriptions | None = None
     """Send this to have the cluster form the council by itself. With null, it does not."""
+    repository_id: Word | UnsetType = UNSET
+    """The forge's id for the repository, if you know it. The repository is then recognized under a new name too."""
 
     def __post_init__(self) -> None:
         check_names("planned_roles", *self.planned_roles)
@@ -59,24 +61,8 @@ def sagas_at_rest(c: Context[object]) -> Verdict:
     return passed("no effect is in flight outside")
 
 
-class _AnyNewProject(Protocol):
-    """Stands for ``DescribedProject`` and its retired versions."""
-
-    @property
-    def brief(self) -> str: ...
-
-    @property
-    def repository(self) -> str: ...
-
-    @property
-    def planned_roles(self) -> tuple[str, ...]: ...
-
-    @property
-    def formation(self) -> Formation | None: ...
-
-
 @effect
-def create_project(c: Context[_AnyNewProject]) -> Mapping[str, Any]:
+def create_project_v2(c: Context[ProjectWithRepositoryId]) -> Mapping[str, Any]:
     """Record the brief, and the chart the project was created under."""
     meta = state.MetaRegion(
         version=c.registry.cluster.chart.version,
@@ -88,6 +74,7 @@ def create_project(c: Context[_AnyNewProject]) -> Mapping[str, Any]:
         repository=c.inputs.repository,
         planned_roles=c.inputs.planned_roles,
         formation=None if c.inputs.formation is None else c.inputs.formation.kept,
+        repository_id=c.inputs.repository_id,
     )
     return {"meta": meta}
 

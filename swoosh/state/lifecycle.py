@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from msgspec import field
+from msgspec import UNSET, UnsetType, field
 
 from swoosh.state.base import StateRegion
 from swoosh.state.council import Formation
@@ -33,6 +33,8 @@ class MetaRegion(StateRegion, frozen=True):
     formation: Formation | None = None
     """Set if the cluster was asked to form the council by itself, or null. The one in force is
     ``Council.Formation``."""
+    repository_id: str | UnsetType = field(default=UNSET, name="RepositoryID")
+    """The forge's id for the repository, if it was known. ``Tasks.Rules.Repository`` replaces it once that is set."""
 
 
 class LifecycleRegion(StateRegion, frozen=True):

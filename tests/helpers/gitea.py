@@ -212,6 +212,18 @@ class GiteaRepository:
         self.url = f"{gitea.url}/{path}"
         self.remote = f"{self.url}.git"
 
+    def rename(self, path):
+        """Give it another name, or transfer it to a new organization."""
+        owner, name = path.split("/")
+        self.path = self.call("ada", "PATCH", "", name=name)["full_name"]
+        if not self.path.startswith(f"{owner}/"):
+            self.gitea.call("ada", "POST", "/orgs", username=owner)
+            self.call("ada", "POST", "/transfer", new_owner=owner)
+        self.__init__(self.gitea, path)
+
+    def create_other(self, path):
+        return self.gitea.new_repository(path.removeprefix("ada/"), empty=True)
+
     def remote_of(self, user):
         """The remote, with credentials."""
         return self.remote.replace("://", f"://{user}:{self.gitea.tokens[user]}@")

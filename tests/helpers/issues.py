@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hmac
 import json
+import zlib
 from base64 import b64encode
 from typing import Any
 
@@ -27,6 +28,9 @@ MEMBERS = {"mona": 1, "max": 2}
 
 class Issue:
     """Issue 12 of ``chorus/atlas``, written by ``author``. Each method returns the webhook about what somebody did."""
+
+    first_at = None
+    """The name with which a renamed repository was made. Its id follows from that."""
 
     def __init__(self, forge: str, author: str = "mona", *labels: str, title: str = "Mend the index") -> None:
         self.forge, self.author, self.labels, self.state = forge, author, list(labels), "open"
@@ -71,6 +75,7 @@ class Issue:
             return self._of_gitlab(by, verb, before)
         site = f"https://{self.forge}.example"
         repository: dict[str, Any] = {
+            "id": zlib.crc32((self.first_at or self.at).lower().encode()),
             "name": self.at.partition("/")[2],
             "full_name": self.at,
             "html_url": f"{site}/{self.at}",
@@ -101,6 +106,7 @@ class Issue:
             "object_kind": "issue",
             "user": {"id": MEMBERS.get(by, 99), "username": by},
             "project": {
+                "id": zlib.crc32((self.first_at or self.at).lower().encode()),
                 "web_url": f"{site}/{self.at}",
                 "git_http_url": f"{site}/{self.at}.git",
                 "git_ssh_url": f"git@gitlab.example:{self.at}.git",

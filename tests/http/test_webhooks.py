@@ -261,6 +261,28 @@ async def test_an_older_statechart_has_no_board(site: Site, monkeypatch: pytest.
 # --- only at Gitea ----------------------------------------------------------------------------------------------------
 
 
+@every_forge
+async def test_a_repository_is_known_by_its_id(site: Site, forge: str) -> None:
+    issue, other = Issue(forge, "lena"), Issue(forge, "lena")
+    await site.hears(forge, issue.opened())
+    issue.first_at, issue.at, other.first_at = issue.at, "team/globe", "chorus/another"
+    for query in "", f"?project={forge}":
+        assert (await site.hears(forge, issue.edited("lena", "Ours"), query)).status == 200
+        await site.hears(forge, other.edited("lena", "Theirs"), query)
+        assert {name: task.text for name, task in site.tasks(forge).items()} == {"issue-12": "Ours"}
+
+
+async def test_a_brief_keeps_its_project_under_a_new_name_and_another_repository_gets_its_own(site: Site) -> None:
+    brief, other = (Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief: Survey") for _ in range(2))
+    before = set(site.desk.machine.project_ids())
+    first = (await site.hears("gitea", brief.opened())).body["project_id"]
+    brief.first_at, brief.at, other.first_at = brief.at, "team/globe", "chorus/another"
+    second = (await site.hears("gitea", other.opened())).body["project_id"]
+    for each in brief, other:
+        assert (await site.hears("gitea", each.edited("mona", "New"))).body["ignored"] is True
+    assert set(site.desk.machine.project_ids()) - before == {first, second} and first != second
+
+
 async def test_a_design_brief_begins_one_project(site: Site) -> None:
     brief = Issue("gitea", "mona", title="Design Brief: Survey")
     brief.at = "chorus/Atlas"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from abc import abstractmethod
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import ClassVar
 
 from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
@@ -17,6 +17,7 @@ from cluster.agents.forges.policy.items import (
     ForgePull,
     ForgeReview,
     ForgeReviews,
+    RepositoryLocation,
     ReviewComment,
 )
 from cluster.runtime.clock import Clock
@@ -50,10 +51,32 @@ class ForgeClient(Forge):
     def __init__(self, address: ForgeAddress, http: ForgeHttpClient, clock: Clock) -> None:
         self._address, self._http, self._clock = address, http, clock
         self._rights: dict[str, tuple[bool, float]] = {}
+        self._former: tuple[str, ...] = ()
 
     @property
     def kind(self) -> ForgeKind:
         return self._address.kind
+
+    async def look_up_repository(self, api_path: str) -> RepositoryLocation | None:
+        """Return where the repository is that ``api_path`` leads to, or None if the token sees none there."""
+        if (item := await self._http.look_up_repository(api_path)) is None:
+            return None
+        path, url = (
+            item["full_name"].text or item["path_with_namespace"].text,
+            item["html_url"].text or item["web_url"].text,
+        )
+        return RepositoryLocation(
+            str(self._require_field(item, "id")["id"].number), path, url or f"{self._address.site}/{path}"
+        )
+
+    def set_location(self, api_path: str, former: tuple[str, ...]) -> None:
+        """Send further requests to the repository at ``api_path``, which has had the addresses ``former``."""
+        self._http.move_to(api_path)
+        self._former = former
+
+    def call_before_requests(self, check: Callable[[], Awaitable[None]]) -> None:
+        """Await ``check`` before each request about the repository. It may call ``set_location``, or raise."""
+        self._http.check_location = check
 
     async def has_write_access(self, login: str) -> bool:
         if login.lower() in (GHOST_LOGIN, ""):

@@ -14,6 +14,7 @@ from cluster.agents.forges.policy.items import BOARD_BRIEF_LABEL, ForgeRepositor
 from cluster.agents.forges.registry import FORGES, create_forge_client
 from cluster.agents.forges.ssh_aliases import find_forge_behind_alias
 from cluster.agents.forges.tokens import ForgeToken, ForgeTokenMissing, HostChosenBy, TokenFinder
+from cluster.agents.forges.tracking import RepositoryTracker
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.git.remote import GitRemoteUnavailable, PushNotCompleted, RefUpdate
@@ -83,6 +84,7 @@ class ForgeConnection:
     forge: Forge
     token_origin: str
     renew_token: Callable[[], Awaitable[str]]
+    tracker: RepositoryTracker
 
     @property
     def forge_name(self) -> str:
@@ -146,7 +148,9 @@ async def connect_to_forge(
     await update_git_login(token)
     if fits_git:
         FORGE_CREDENTIALS.renewals[remote.git_folder] = renew_token
-    return ForgeConnection(remote, address, create_forge_client(address, renew_token, clock), token.origin, renew_token)
+    client = create_forge_client(address, renew_token, clock)
+    tracker = RepositoryTracker(client, address, remote.branches.git, remote.name, clock)
+    return ForgeConnection(remote, address, client, token.origin, renew_token, tracker)
 
 
 async def verify_token_permissions(connection: ForgeConnection) -> ForgeRepository:

@@ -75,6 +75,10 @@ class ForgeType(ABC):
         """
         return api_host
 
+    def build_repository_id_path(self, repository_id: str) -> str:
+        """Return the path in the API that describes the repository with this id, whatever its name is."""
+        return f"/repositories/{quote(repository_id, safe='')}"
+
     def build_repository_api_path(self, path: str) -> str:
         """Return the path in the API for the repository ``path``, such as ``team/atlas``."""
         return f"/repos/{quote(path)}"

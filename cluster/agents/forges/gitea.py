@@ -136,7 +136,7 @@ class GiteaClient(GitHubStyleClient):
     async def ensure_label(self, name: str, description: str) -> None:
         if await self._find_label_spellings(name):
             return
-        owner = quote(self._address.path.partition("/")[0])
+        owner = quote((await self._read_repository_full_name()).partition("/")[0])
         # This fails if the owner is a person, or the token may not read the organization.
         with suppress(TokenLacksPermission, ForgeItemNotFound):
             shared = await self._http.list_all_items(self._http.build_api_url(f"/orgs/{owner}/labels"))

@@ -110,6 +110,7 @@ class GitHubStyleClient(ForgeClient):
             may_push=may_push and not item["archived"],
             has_issues=bool(item["has_issues"]) and not item["external_tracker"],
             addresses=tuple(filter(None, (item[name].text for name in ("clone_url", "html_url", "ssh_url")))),
+            former=self._former,
         )
 
     def _parse_issues(self, items: Iterable[LenientJson]) -> list[ForgeIssue]:

@@ -95,6 +95,7 @@ class GitLabClient(ForgeClient):
             may_push=await self.has_write_access(user) and not item["archived"],
             has_issues=item["issues_access_level"].text != "disabled",
             addresses=tuple(filter(None, (item[name].text for name in _REPOSITORY_ADDRESS_FIELDS))),
+            former=self._former,
         )
 
     async def _read_write_access(self, login: str) -> bool:
@@ -437,6 +438,9 @@ class GitLabType(ForgeType):
     host_variables = ("GITLAB_HOST", "GL_HOST", "GITLAB_URI")
     program, program_variables = "glab", {"GLAB_CHECK_UPDATE": "false"}
     login_folders, login_variables = ("glab-cli",), ("GLAB_CONFIG_DIR",)
+
+    def build_repository_id_path(self, repository_id: str) -> str:
+        return self.build_repository_api_path(repository_id)
 
     def build_repository_api_path(self, path: str) -> str:
         return f"/projects/{quote(path, safe='')}"

@@ -114,6 +114,7 @@ class ForgeHttpClient:
     Attributes:
         now_ms: the forge's time at its latest response.
         has_moved: whether the repository has turned out to have a new name or owner.
+        check_location: is awaited before each request about the repository.
     """
 
     def __init__(
@@ -133,6 +134,24 @@ class ForgeHttpClient:
         self._next_write, self._server_errors = -math.inf, 0
         self.name = f"{dialect.name} at {address.host}"
         self.now_ms, self.has_moved = 0, False
+        self.check_location: Callable[[], Awaitable[None]] | None = None
+
+    def move_to(self, root: str) -> None:
+        """Make ``root`` the repository's path in the API."""
+        self.has_moved |= self._root != self.build_api_url(root)
+        self._root = self.build_api_url(root)
+
+    async def look_up_repository(self, root: str) -> LenientJson | None:
+        """Return the repository to which the path ``root`` in the API leads, or None if the token sees none there."""
+        reply = await self._send_with_cache("GET", self.build_api_url(root))
+        for _ in range(_REDIRECTS_MAX):
+            if reply.status in _REDIRECTS:
+                reply = await self._send_with_cache("GET", self._read_redirect_within_api(reply))
+        if reply.status in (404, 410):
+            return None
+        if reply.status not in (200, 304):
+            raise self._build_error_from_response(f"GET {root}", reply)
+        return LenientJson.from_json_bytes(reply.body)
 
     def build_api_url(self, path: str) -> str:
         """Return the full URL of an API ``path`` that does not belong to the repository, such as ``/user``."""
@@ -242,6 +261,8 @@ class ForgeHttpClient:
 
     async def get_json_if_exists(self, path: str) -> LenientJson:
         """Send a GET request, and return its JSON body, or null if the item is missing or hidden from the token."""
+        if self.check_location:
+            await self.check_location()
         reply = await self._send_with_cache("GET", self._build_request_url(path))
         if reply.status in _REDIRECTS:
             await self._follow_repository_move()
@@ -252,9 +273,11 @@ class ForgeHttpClient:
 
     async def request(self, method: str, path: str, query: Query | None = None, body: object = None) -> HttpReply:
         """Send a request, and return the response or raise ``ForgeError``. A 304 response gets the cached body."""
+        if self.check_location:
+            await self.check_location()
         url = self._build_request_url(path, query)
         reply = await self._send_with_cache(method, url, body)
-        if reply.status in (*_REDIRECTS, 404, 410):
+        if reply.status in (*_REDIRECTS, 404, 405, 410):  # GitLab redirects only reads, and refuses a write with 405
             await self._follow_repository_move()
             if self._build_request_url(path, query) != url:
                 reply = await self._send_with_cache(method, self._build_request_url(path, query), body)
@@ -277,17 +300,20 @@ class ForgeHttpClient:
                 f"Check the remote and --forge-api, and give the token {self._dialect.rights}."
             )
         if reply.status in _REDIRECTS:
-            location, api = reply.headers.get("location", ""), urlsplit(self._address.api)
-            moved = f"{api.scheme}://{api.netloc}{location}" if location.startswith("/") else location
-            if not moved.startswith(f"{self._address.api}/"):
-                raise ForgeError(
-                    f"{self.name} redirects to {self._shorten_and_redact_token(moved.partition('?')[0])}, "
-                    "where SWOOSH does not send "
-                    "the token. If the repository has moved, correct the remote or --forge-api."
-                )
-            self._root, self.has_moved = moved.partition("?")[0].rstrip("/"), True
+            self._root, self.has_moved = self._read_redirect_within_api(reply), True
         elif reply.status >= 400:
             raise self._build_error_from_response(f"GET {urlsplit(self._root).path}", reply)
+
+    def _read_redirect_within_api(self, reply: HttpReply) -> str:
+        location, api = reply.headers.get("location", ""), urlsplit(self._address.api)
+        moved = f"{api.scheme}://{api.netloc}{location}" if location.startswith("/") else location
+        if not moved.startswith(f"{self._address.api}/"):
+            raise ForgeError(
+                f"{self.name} redirects to {self._shorten_and_redact_token(moved.partition('?')[0])}, "
+                "where SWOOSH does not send "
+                "the token. If the repository has moved, correct the remote or --forge-api."
+            )
+        return moved.partition("?")[0].rstrip("/")
 
     async def _send_with_cache(self, method: str, url: str, body: object = None) -> HttpReply:
         """Send a request, conditionally if its response is cached. Raise ``ForgeUnusable`` if the forge is unusable."""

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.agents.forges import gitea, github, gitlab, transport
+from cluster.agents.forges.base import ForgeClient
 from cluster.agents.forges.forge_type import ForgeType
 from cluster.agents.forges.http import ForgeHttpClient, TokenSource
-from cluster.agents.forges.interface import Forge, ForgeAddress
+from cluster.agents.forges.interface import ForgeAddress
 from cluster.runtime.clock import Clock
 
 FORGES: Mapping[str, ForgeType] = {
@@ -20,7 +21,7 @@ TOKEN_VARIABLES = tuple(name for each in FORGES.values() for name in (*each.toke
 
 def create_forge_client(
     address: ForgeAddress, token: TokenSource, clock: Clock, send: transport.SendRequest = transport.send_forge_request
-) -> Forge:
+) -> ForgeClient:
     """Create the client for a repository. A process should share one client, since it tracks the forge's backoff."""
     forge = FORGES[address.kind]
     http = ForgeHttpClient(address, forge.build_repository_api_path(address.path), forge.dialect, token, clock, send)

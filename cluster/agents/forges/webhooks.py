@@ -17,7 +17,7 @@ from cluster.security.webhook_seals import (
     WebhookVerifier,
     is_standard_webhooks_secret,
 )
-from swoosh.state import ForgeKind
+from swoosh.state import ForgeKind, RepositoryIdentity
 
 
 class IssueEvent(NamedTuple):
@@ -45,6 +45,13 @@ class IssueEvent(NamedTuple):
     added_labels: frozenset[str]
     repository: dict[str, Any]
     hides_label: bool = False
+
+    @property
+    def identity(self) -> RepositoryIdentity | None:
+        """Return the id and the page of the issue's repository, if the event has both."""
+        item = LenientJson(self.repository)
+        number, url = item["id"].number, item["html_url"].as_sanitized_text or item["web_url"].as_sanitized_text
+        return RepositoryIdentity(str(number), url) if number and url else None
 
 
 class WebhookReader(ABC):

@@ -5,8 +5,9 @@ If the remote denies access, the call is retried once, provided that there is a 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import NamedTuple
 
 from cluster.agents.credentials import FORGE_CREDENTIALS
@@ -26,6 +27,8 @@ from swoosh.client import ClientError, Unavailable
 
 _SWOOSH_BRANCHES_PATTERN = "refs/heads/swoosh/*"
 _REMEMBERED_TIPS_MAX = 200
+ADDRESS_CHECKS: dict[tuple[Path, str], Callable[[], Awaitable[None]]] = {}
+"""Maps a repository's folder and remote to a call that corrects the remote's address before git uses it, or raises."""
 
 
 class GitRemoteUnavailable(GitError, RemoteUnavailable):
@@ -180,6 +183,8 @@ class SharedRemote:
         )
 
     async def _run_with_token_renewal(self, *arguments: str, send: str = "") -> str:
+        if check_address := ADDRESS_CHECKS.get((self._git.folder, self._name)):
+            await check_address()
         used = FORGE_CREDENTIALS.find_login(self._git.folder)
         try:
             return await self._run_git_and_classify_error(arguments, send)

@@ -314,7 +314,7 @@ class IssueSync:
         """Yield the issues that must be read even if the forge does not list them, since they may be closed or gone."""
         for name, task in board.tasks.items():
             found = _ISSUE_TASK_ID_PATTERN.match(name) if task.source and _needs_tracking_at_start(task) else None
-            if found and self._derive_task_id(int(found[1])) == name:
+            if found and self._derive_task_id(int(found[1]), board) == name:
                 yield int(found[1])
         unfinished = {board.tasks[each].part_of or each for each in board.unfinished}
         yield from (number for number, name in self._map_briefs(board).items() if name in unfinished)
@@ -325,7 +325,7 @@ class IssueSync:
         return self._briefs[1]
 
     def _find_name(self, number: int, board: BoardSnapshot) -> str:
-        return self._map_briefs(board).get(number) or self._derive_task_id(number)
+        return self._map_briefs(board).get(number) or self._derive_task_id(number, board)
 
     def _gather_facts(self, issue: _TrackedIssue, board: BoardSnapshot) -> IssueFacts:
         task = board.tasks.get(name := self._find_name(issue.number, board))
@@ -343,8 +343,10 @@ class IssueSync:
             other_checkboxes=issue.other_checkboxes[1],
         )
 
-    def _derive_task_id(self, number: int) -> str:
-        return qualify_issue_task_id(derive_issue_task_id(number), self._own_place or "", self._reader.places)
+    def _derive_task_id(self, number: int, board: BoardSnapshot) -> str:
+        return qualify_issue_task_id(
+            derive_issue_task_id(number), self._own_place or "", self._reader.places, board.tasks
+        )
 
     def _track_issue(self, number: int) -> _TrackedIssue:
         if number not in self._followed:

@@ -43,7 +43,7 @@ class IssueReader:
         self._forge, self._clock, self._labels = forge, clock, labels
         self._repository: ForgeRepository | None = None
         self.places: list[str] = []
-        """Host and path of each address of the repository, once ``repository`` has returned."""
+        """Host and path of each address that the repository has had, once ``repository`` has returned."""
         self._updated_ms: dict[int, int] = {}
         self._listed: set[int] = set()
         self._known: dict[int, tuple[tuple[ForgeEvent, ...], ForgeIssue]] = {}
@@ -58,7 +58,7 @@ class IssueReader:
                 raise ForgeError(f"{found.url} has its issues turned off; turn them on in its settings")
             self._repository, self.places = (
                 found,
-                [normalize_repository_address(each) for each in found.addresses or (found.url,)],
+                [normalize_repository_address(each) for each in (*found.former, *(found.addresses or (found.url,)))],
             )
         return self._repository
 

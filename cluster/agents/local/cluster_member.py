@@ -17,6 +17,7 @@ from cluster.agents.councils.policy.seats import NoSeatAvailable, decide_seat_ac
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.home import ClusterMembershipFile, RepositoryHome, open_cached_clone
 from cluster.agents.interfaces import RepositoryError
+from cluster.agents.project_repository import read_project_repository
 from cluster.agents.receipts.registry import read_identities
 from cluster.network.repositories import parse_repository_address
 from cluster.runtime.clock import Clock, run_with_timeout
@@ -161,10 +162,11 @@ class CouncilMemberRunner:
             del self._serving[project]
 
     async def _open_project_clone(self, client: Client, project: str) -> RepositoryHome:
-        state = await client.state(project, projection=["Meta"])
-        if not (state and (repository := state.projection["Meta"]["Repository"])):
+        repository = await read_project_repository(Board(client, project))
+        if not repository.first:
             raise ValueError("the project names no repository, so no agent can work on it")
-        home = await open_cached_clone(parse_repository_address(repository), owner=f"{project} {client.principal}")
+        first, current = map(parse_repository_address, (repository.first, repository.current))
+        home = await open_cached_clone(first, moved_to=current, owner=f"{project} {client.principal}")
         # The files at HEAD show which tools the agents may run, as a user's checkout does.
         branches, rules = (
             SharedBranches(home.git_folder, home.remote),

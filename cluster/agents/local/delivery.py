@@ -159,6 +159,8 @@ async def apply_delivery_options(board: Board, use: ForgeConnector, say: Callabl
         say("--forge-token-file and --forge-api are ignored, because this project was not started with --forge.")
     if use.options.wanted is False:
         use.forget_saved_settings()
+    else:
+        use.follow_repository_of(board, say)
     await use.connect_if_required(rule, before.rules.base)
     if is_set_by_forge_option(rule) and not use.home.remote:
         remote = await find_forge_remote(use.home.git_folder, "", before.rules.base)

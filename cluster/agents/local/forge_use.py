@@ -29,6 +29,7 @@ from cluster.agents.local.records import try_read_board
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import replace_file_atomically
 from cluster.runtime.paths import exists, is_file
+from swoosh.client import Board
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.state import Delivery, ForgeKind
 
@@ -79,6 +80,7 @@ class ForgeConnector:
         """The remote on which machines share their branches once the cluster runs, if the options ask for one."""
         self._remembered = _load_saved_settings(home)
         self._tokens: TokenFinder | None = None
+        self._project: tuple[Board, Callable[[str], None]] | None = None
 
     @property
     def has_saved_settings(self) -> bool:
@@ -97,6 +99,12 @@ class ForgeConnector:
         """
         return self.connection.forge if self.connection and is_set_by_forge_option(rule) else None
 
+    def follow_repository_of(self, board: Board, say: Callable[[str], None]) -> None:
+        """Keep this and any later connection at the project's repository, even if that gets another name."""
+        self._project = board, say
+        if self.connection:
+            self.connection.tracker.follow(board, say)
+
     async def prepare_forge_for_startup(self, base: str, say: Callable[[str], None]) -> None:
         """Prepare the forge before the cluster starts. With --forge, check everything, and then create the label.
 
@@ -109,7 +117,7 @@ class ForgeConnector:
             return
         was_known = self.has_saved_settings
         try:
-            connection, repository = await self.check_forge_access(base)
+            connection, repository = await self.check_forge_access(base, say)
             await discovery.ensure_task_label(connection, repository)
         except (ForgeUnusable, GitRemoteUnavailable) as error:
             if isinstance(error, TokenRefused) or not (was_known and self.connection):
@@ -119,14 +127,18 @@ class ForgeConnector:
         self.remote_to_share = connection.remote.name
         await self._save_settings(connection.remote, connection.address.kind)
 
-    async def check_forge_access(self, base: str) -> tuple[ForgeConnection, ForgeRepository]:
-        """Find the forge and the token, and check the token's rights. Change nothing, here or at the forge.
+    async def check_forge_access(
+        self, base: str, announce_move: Callable[[str], None] | None = None
+    ) -> tuple[ForgeConnection, ForgeRepository]:
+        """Find the forge and the token, and check the token's rights.
+
+        Change nothing, except that the remote follows a repository that has moved if ``announce_move`` is given.
 
         Raises:
             One of ``FORGE_SETUP_ERRORS``.
         """
         connection = await self._connect_to_remote_forge(await self._find_forge_remote(base), None)
-        return connection, await self._verify_access(connection, base)
+        return connection, await self._verify_access(connection, base, announce_move)
 
     async def recheck_forge_access(self, base: str) -> None:
         """Repeat ``check_forge_access``, but keep the connection that the drivers are using."""
@@ -137,8 +149,12 @@ class ForgeConnector:
         if not ((file := self._choose_token_file()) and is_file(file)):
             raise ValueError("--service needs the forge's token in a file; name one with --forge-token-file")
 
-    async def _verify_access(self, connection: ForgeConnection, base: str) -> ForgeRepository:
+    async def _verify_access(
+        self, connection: ForgeConnection, base: str, announce_move: Callable[[str], None] | None = None
+    ) -> ForgeRepository:
         try:
+            if announce_move:
+                await connection.tracker.catch_up(announce_move)
             repository = await discovery.verify_token_permissions(connection)
         except TokenRefused as error:
             raise TokenRefused(f"{error} It came from {connection.token_origin}.", error.wait_seconds) from None
@@ -196,6 +212,8 @@ class ForgeConnector:
         self.connection = await discovery.connect_to_forge(
             remote, kind, api, self._tokens, HostChosenBy.USER, self._clock
         )
+        if self._project:
+            self.follow_repository_of(*self._project)
         self.why_not = None
         return self.connection
 

@@ -32,13 +32,14 @@ from cluster.agents.local.server import ServerOperations
 from cluster.agents.local.sharing import choose_listen_address
 from cluster.agents.page.address import get_page_token_path as page_token_file
 from cluster.agents.policy.startup.start import ProjectRights
+from cluster.agents.project_repository import read_project_repository
 from cluster.agents.receipts.registry import read_identities
 from cluster.agents.receipts.trust import ADMIN, MERGING_ROLES
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.paths import exists, is_file
-from swoosh.client import Client, Key, Policy
+from swoosh.client import Board, Client, Key, Policy
 from swoosh.client.pins import extract_pin
 from swoosh.delegation import REGISTRAR
 from swoosh.guards import holds
@@ -118,9 +119,8 @@ async def join_cluster(
     async with Client(wanted.endpoints, key=wanted.key, token=membership.read_token(), policy=policy) as client:
         if (await read_own_rights(client, project)).may_merge:
             await create_project(client, home, project)
-        state = await client.state(project, projection=["Meta"])
+        named = (await read_project_repository(Board(client, project))).current
         admins = await list_admin_keys(client)
-    named = state.projection["Meta"]["Repository"] if state else ""
     if (project != earlier.project or find_original_repository(home)) and normalize_repository_address(
         named
     ) != normalize_repository_address(repository):

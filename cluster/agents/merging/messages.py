@@ -9,7 +9,7 @@ from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.inert_text import sanitize_for_forge
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.submissions.approvals import get_real_review_verdicts
-from cluster.agents.policy.tasks.source_issue import ISSUE_URL_PATTERN, parse_source_issue_url
+from cluster.agents.policy.tasks.source_issue import ISSUE_URL_PATTERN, parse_source_issue_url, with_current_issue_url
 from cluster.agents.policy.text import format_name_list, to_one_line
 from cluster.agents.receipts.evidence import append_evidence_trailer
 from cluster.agents.receipts.format import BatchCheck, ReceiptIdentity, sign_and_append_receipt
@@ -132,6 +132,7 @@ class MergeMessageWriter:
             trailers.append(("Approved-by", to_one_line(self._registry.name(principal))))
             if role := task.verdicts[principal].role:
                 trailers.append(("Approved-as", role))
+        task = with_current_issue_url(task, rules)
         if issue := parse_source_issue_url(task) if rules.delivery else ISSUE_URL_PATTERN.fullmatch(task.source):
             # the forge then closes the issue
             trailers.append(("Closes", f"{issue['repository']}#{issue['number']}"))

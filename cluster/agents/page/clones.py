@@ -6,20 +6,13 @@ from collections.abc import Sequence
 
 from cluster.agents.git.command import run_git_in_folder
 from cluster.agents.home import RepositoryHome
+from cluster.agents.project_repository import read_project_repository
 from cluster.network.repositories import normalize_repository_address
 from swoosh.client import Board, Client
 from swoosh.proposal import CLUSTER
 
 _SEARCHED_PROJECTS_MAX = 50
 """With more projects than this, the user finds one sooner on the page."""
-
-
-async def read_repository_addresses(board: Board) -> list[str]:
-    """Return the addresses that the project's repository has had. The current one is the last."""
-    if (state := await board.client.state(board.project, projection=["Meta"])) is None:
-        return []
-    known = (await board.excerpt()).board.rules.repository
-    return list(filter(None, (state.projection["Meta"]["Repository"], *(known.addresses if known else ()))))
 
 
 async def match_clone(home: RepositoryHome, addresses: Sequence[str]) -> RepositoryHome | None:
@@ -35,5 +28,7 @@ async def match_clone(home: RepositoryHome, addresses: Sequence[str]) -> Reposit
 async def find_only_project(client: Client, home: RepositoryHome, projects: Sequence[str]) -> str | None:
     """Return the one among a few ``projects`` whose repository ``home`` is a clone of, if there is exactly one."""
     boards = [Board(client, each) for each in projects if each != CLUSTER and len(projects) <= _SEARCHED_PROJECTS_MAX]
-    found = [each.project for each in boards if await match_clone(home, await read_repository_addresses(each))]
+    found = [
+        each.project for each in boards if await match_clone(home, (await read_project_repository(each)).addresses)
+    ]
     return found[0] if len(found) == 1 else None

@@ -12,12 +12,13 @@ from pathlib import Path
 from aiohttp import web
 
 from cluster.agents.home import RepositoryHome
-from cluster.agents.page.clones import match_clone, read_repository_addresses
+from cluster.agents.page.clones import match_clone
 from cluster.agents.page.responses import PageError
 from cluster.agents.policy.notices import UserNotice
 from cluster.agents.policy.text import to_one_line
 from cluster.agents.policy.views.routes import PageCommand
 from cluster.agents.policy.views.source import BoardViewInputs, LocalAgent
+from cluster.agents.project_repository import read_project_repository
 from cluster.agents.runner.status import AgentStatus
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
@@ -78,7 +79,7 @@ class PageContext:
         """Return the server's repository if it is a clone of the project's, with the remote that has its branches."""
         if self.is_own_project or self.home is None:
             return self.home
-        self._clone = self._clone or await match_clone(self.home, await read_repository_addresses(self.board))
+        self._clone = self._clone or await match_clone(self.home, (await read_project_repository(self.board)).addresses)
         return self._clone
 
     async def require_clone(self) -> RepositoryHome:
@@ -89,9 +90,9 @@ class PageContext:
 
     async def explain_missing_clone(self) -> str:
         """Tell the user where the page must be opened to have the project's code."""
-        if not (addresses := await read_repository_addresses(self.board)):
+        if not (addresses := (await read_project_repository(self.board)).addresses):
             return "This needs the project's code, but the project names no repository."
-        return f"This needs the project's code. Run the same `swoosh open` command in a clone of {to_one_line(addresses[-1])}"
+        return f"This needs the code. Run the same `swoosh open` command in a clone of {to_one_line(addresses[-1])}"
 
     @property
     def now_ms(self) -> int:

@@ -34,6 +34,7 @@ from cluster.agents.policy.merging.problems import (
     build_submission_error_warning,
 )
 from cluster.agents.policy.merging.target import TargetBranchState
+from cluster.agents.policy.tasks.source_issue import with_current_issue_url
 from cluster.agents.policy.tasks.task_brief import find_task_brief
 from cluster.agents.policy.tasks.unmerged_dependencies import get_pull_request_dependencies, list_unmerged_dependencies
 from cluster.agents.pull_requests.authors import close_pull_with_notice, is_unmerged_pull_from_stranger
@@ -389,10 +390,11 @@ class PullRequestPublisher:
             if trial.included
             else await self._writer.build_merge_with_receipt(landing, check, job.target, written.head)
         )
-        tasks = job.snapshot.board.tasks
+        rules, tasks = job.snapshot.board
         before, brief = {each.task: tasks[each.task] for each in dependencies}, find_task_brief(name, tasks)
+        goal = with_current_issue_url(tasks[brief], rules) if brief else None
         part = description.build_description_section(
-            name, task, evidence, before, merge, tasks[brief] if brief else None
+            name, with_current_issue_url(task, rules), evidence, before, merge, goal
         )
         if pull is None:
             title, base = description.build_pull_title(task), job.target.rules.base

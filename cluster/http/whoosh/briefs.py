@@ -10,17 +10,17 @@ from cluster.agents.forges.webhooks import IssueEvent
 from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL
 from cluster.http import responses
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
-from cluster.http.whoosh import adapter, councils, issues, projects, reading
+from cluster.http.whoosh import adapter, councils, issues, projects, reading, repositories
 from cluster.http.whoosh.adapter import WhooshRequest
 from cluster.http.whoosh.councils import CouncilRequest
-from cluster.http.whoosh.issue_owners import find_issue_owner
+from cluster.http.whoosh.issue_owners import find_issue_owner, is_made_for_issue
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
 from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WhooshSettings, was_council_formed_by_whoosh
 from swoosh import limits
 from swoosh.errors import Malformed
-from swoosh.state import ProjectRegions, as_project
+from swoosh.state import Project, ProjectRegions, as_project
 
 BRIEF_TITLE_KEYWORD = "design brief"
 
@@ -42,26 +42,45 @@ async def create_project_from_brief(request: web.Request, call: WhooshRequest, e
         return responses.build_outcome_response(missing)
     if (owner := await find_issue_owner(request, event)) and owner.is_polled:
         return responses.build_ignored_response(owner.reason)
-    project_id = _find_legacy_project_id(node, event) or derive_brief_project_id(event)
+    project_id = await _choose_project_id(request, event)
     wanted = councils.add_name_and_role_descriptions(
         node, build_council_request_from_brief(node.config.whoosh, node.signer.now_ms, event), "", {}
     )
     if imported := await _find_imported_project(request, event, wanted.brief):
         return responses.build_ignored_response(f"the project of this issue was imported from WHOOSH as {imported}")
-    response = await adapter.propose_and_respond(
-        request, call, project_id, lambda project: projects.build_new_project_intent(project, wanted), is_current=True
-    )
+
+    def build_intent(project: Project) -> adapter.TransitionIntent:
+        intent = projects.build_new_project_intent(project, wanted)
+        if event.identity and repositories.can_record_repository(node):
+            return intent._replace(inputs=intent.inputs | {"repository_id": event.identity.id})
+        return intent
+
+    response = await adapter.propose_and_respond(request, call, project_id, build_intent, is_current=True)
     if response.status == HTTPStatus.CONFLICT and lenient.get_first_text_field(call.document, "action") != "opened":
         # Gitea reports every later change, too.
         return responses.build_ignored_response("the project of this issue exists already")
     return response
 
 
+async def _choose_project_id(request: web.Request, event: IssueEvent) -> str:
+    """Return the id of the issue's project, which may have been made under an earlier name of the repository."""
+    node, index = request.app[NODE_APP_KEY], await reading.refresh_project_index(request)
+    usual = _find_legacy_project_id(node, event) or derive_brief_project_id(event)
+    if event.identity is None:
+        return usual
+    for name in index.find_by_repository((), event.identity):
+        if is_made_for_issue(name, index.get_entry(name), event):
+            return name
+    if repositories.has_taken_name(node, event, usual):
+        return lenient.derive_issue_project_id(_get_repository_full_name(event), event.number, event.identity.id)
+    return usual
+
+
 async def _find_imported_project(request: web.Request, event: IssueEvent, brief: str) -> str | None:
     """Return the id of the project for which WHOOSH has formed a council from this issue, or None if there is none."""
     machine, index = request.app[NODE_APP_KEY].machine, await reading.refresh_project_index(request)
     addresses = issues.list_repository_urls({"repository": event.repository})
-    for name in sorted({name for address in addresses for name in index.find_by_repository(address)}):
+    for name in index.find_by_repository(addresses, event.identity):
         if project := machine.read_outline(name):
             meta = as_project(project.regions).meta
             if was_council_formed_by_whoosh(meta) and is_same_brief(meta.brief, brief):

@@ -36,7 +36,7 @@ from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
-from swoosh.state import Project, as_project
+from swoosh.state import Project, RepositoryIdentity, as_project
 
 GITEA_TASK_LABEL = "bzzz-task"
 """As in WHOOSH, this label turns an issue into a task, even if its repository has no project."""
@@ -74,7 +74,7 @@ async def post_ingest(request: web.Request) -> web.Response:
         and (GITEA_TASK_LABEL in issue.labels or adapter.IMPORT_HEADER in request.headers)
     ):
         project_id = derive_repository_project_id(where[0])
-        if (created := await create_repository_project(request, call, where[0])).status != HTTPStatus.OK:
+        if (created := await create_repository_project(request, call, where[0], project_id)).status != HTTPStatus.OK:
             return created
     if project_id is None or not node.machine.has_project(project_id):
         reason = f"no project {named[:80] or 'with this repository'} exists"
@@ -122,9 +122,13 @@ def build_already_added_decision(name: str, says: Mapping[str, Any]) -> AlreadyD
 
 
 async def find_project_by_repository(
-    request: web.Request, spelled: tuple[str, ...], *, with_briefs: bool = True
+    request: web.Request,
+    spelled: tuple[str, ...],
+    identity: RepositoryIdentity | None = None,
+    *,
+    with_briefs: bool = True,
 ) -> str | None:
-    """Return the id of the project whose repository has one of the addresses in ``spelled``, or None.
+    """Return the id of the project whose repository has this ``identity`` or an address in ``spelled``, or None.
 
     Different spellings of an address match. If several projects match, prefer those that have not ended, then the one
     that was made for the repository's tasks, and then those with exactly the given spelling. Without ``with_briefs``,
@@ -141,7 +145,7 @@ async def find_project_by_repository(
             name,
         )
 
-    found = {name for address in spelled for name in index.find_by_repository(address)}
+    found = index.find_by_repository(spelled, identity)
     return min(
         (each for each in found if with_briefs or not index.get_entry(each).is_made_for_brief), key=rank, default=None
     )
@@ -153,7 +157,9 @@ def derive_repository_project_id(repository: str) -> str:
     return lenient.derive_project_id(f"tasks {normalize_repository_address(repository)}")
 
 
-async def create_repository_project(request: web.Request, call: WhooshRequest, repository: str) -> web.Response:
+async def create_repository_project(
+    request: web.Request, call: WhooshRequest, repository: str, project_id: str
+) -> web.Response:
     """Create a project without a council for the tasks of ``repository``. The response is 200 if it exists now."""
     inputs = {"brief": f"The issues of {repository}", "repository": repository}
 
@@ -162,7 +168,7 @@ async def create_repository_project(request: web.Request, call: WhooshRequest, r
             return AlreadyDoneDecision({}, ())
         return TransitionIntent("PROJECT_CREATED", inputs, ("project",), asked=inputs, prepares=True)
 
-    create = partial(adapter.propose_and_respond, request, call, derive_repository_project_id(repository), intent_for)
+    create = partial(adapter.propose_and_respond, request, call, project_id, intent_for)
     response = await create()
     # A request about another issue may have created the project at the same time.
     return await create() if response.status == HTTPStatus.CONFLICT else response

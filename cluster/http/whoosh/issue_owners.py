@@ -11,6 +11,7 @@ from cluster.agents.forges.webhooks import IssueEvent
 from cluster.agents.policy.tasks.source_issue import derive_issue_brief_id
 from cluster.http.request import NODE_APP_KEY
 from cluster.http.whoosh import issues, reading
+from cluster.node.indexes import ProjectIndexEntry
 from cluster.providers import lenient
 from swoosh.state import as_project
 
@@ -28,22 +29,28 @@ class IssueOwner(NamedTuple):
         return f"this issue stays a {'brief' if self.is_brief else 'task'} of the project {self.project}"
 
 
+def is_made_for_issue(name: str, project: ProjectIndexEntry, event: IssueEvent) -> bool:
+    """Return whether this project of the event's repository was made for its issue, under whatever name."""
+    repository_id = project.identity.id if project.identity else None
+    return lenient.is_project_of_issue(name, project.repository, repository_id, event.number)
+
+
 async def find_issue_owner(request: web.Request, event: IssueEvent) -> IssueOwner | None:
     """Return the open project that has the issue, or else the one whose next poll makes it a brief."""
     machine, index = request.app[NODE_APP_KEY].machine, await reading.refresh_project_index(request)
     where, next_owner = issues.list_repository_urls({"repository": event.repository}), None
-    path = lenient.get_first_text_field(event.repository, "full_name").lower()
-    for name in sorted({name for address in where for name in index.find_by_repository(address)}):
+    for name in index.find_by_repository(where, event.identity):
         entry, outline = index.get_entry(name), machine.read_outline(name)
         if entry.is_closed or outline is None or not event.number:
             continue
         regions = as_project(outline.regions)
         tasks, delivery = regions.tasks.entries, regions.tasks.rules.delivery
         is_polled = bool(delivery and not delivery.reopens and not entry.is_made_for_brief)
-        has_own_project = entry.is_made_for_brief and name == lenient.derive_issue_project_id(path, event.number)
+        has_own_project = entry.is_made_for_brief and is_made_for_issue(name, entry, event)
         if has_own_project or (is_polled and derive_issue_brief_id(event.number) in tasks):
             return IssueOwner(name, is_brief=True, is_polled=is_polled)
-        if issues.derive_task_id_from_issue_number(regions, event.number, "", where) in tasks:
+        addresses = (*(entry.identity.addresses if entry.identity else ()), *where)
+        if issues.derive_task_id_from_issue_number(regions, event.number, "", addresses) in tasks:
             return IssueOwner(name, is_brief=False, is_polled=is_polled)
         if is_polled and BOARD_BRIEF_LABEL in event.labels:
             next_owner = IssueOwner(name, is_brief=True, is_polled=True)

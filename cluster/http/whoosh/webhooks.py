@@ -46,7 +46,7 @@ from cluster.http.access import read_and_verify_webhook
 from cluster.http.authorisation import requires
 from cluster.http.fatal_errors import exit_if_error_is_fatal
 from cluster.http.request import NODE_APP_KEY, check_media_type, get_request_context, get_request_deadline
-from cluster.http.whoosh import adapter, briefs, ingest, issues
+from cluster.http.whoosh import adapter, briefs, ingest, issues, repositories
 from cluster.http.whoosh.adapter import TransitionIntent, WhooshRequest
 from cluster.http.whoosh.ingest import GITEA_TASK_LABEL
 from cluster.http.whoosh.issue_owners import find_issue_owner
@@ -172,16 +172,31 @@ async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, even
     project_id = lenient.derive_project_id(named) if named else owner.project if owner else None
     if owner and (owner.is_brief or (owner.is_polled and owner.project != project_id)):
         return responses.build_ignored_response(owner.reason)
-    project_id = project_id or await ingest.find_project_by_repository(request, where, with_briefs=False)
+    project_id = project_id or await ingest.find_project_by_repository(
+        request, where, event.identity, with_briefs=False
+    )
     if project_id is None and where and is_source and meaning.releases:
         project_id = ingest.derive_repository_project_id(where[0])
-        if (created := await ingest.create_repository_project(request, call, where[0])).status != HTTPStatus.OK:
+        if event.identity and repositories.has_taken_name(node, event, project_id):
+            project_id = lenient.derive_project_id(f"{project_id} {event.identity.id}")
+        if (
+            created := await ingest.create_repository_project(request, call, where[0], project_id)
+        ).status != HTTPStatus.OK:
             return created
     if project_id is None or not node.machine.has_project(project_id):
         reason = f"no project {named[:80] or 'with this repository'} exists"
         if forge == "gitea" and (meaning.releases or is_source):  # a 404 lets WHOOSH answer, which may have the project
             return responses.build_refusal_response(Code.NOT_FOUND, reason, help=NO_PROJECT_ADVICE)
         return responses.build_ignored_response(f"{reason}; {NO_PROJECT_ADVICE}")
+    if repositories.has_taken_name(node, event, project_id):
+        return responses.build_ignored_response(
+            f"{project_id} is the project of another repository, which had this name; give this one its own project"
+        )
+    if event.identity and repositories.can_record_repository(node):
+        decide = partial(repositories.decide_on_repository, event, adds_task=meaning.releases)
+        response = await adapter.propose_and_respond(request, call, project_id, decide, is_current=True)
+        if response.status != HTTPStatus.OK:
+            return response
     if not _chart_supports_issue_tasks(node):
         if is_source and (issue := issues.parse_issue(_build_ingest_request_body(event))):
             return await ingest.add_ingestion_sources(request, call, project_id, ingest.convert_issue_to_sources(issue))

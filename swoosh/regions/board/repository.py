@@ -12,7 +12,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.guards import signed_by_operator
 from swoosh.inputs import Inputs, Word
 from swoosh.regions.board.fields import Path
-from swoosh.state import RepositoryIdentity
+from swoosh.state import MetaRegion, RepositoryIdentity, TaskRules
 
 FORMER_ADDRESSES_MAX = 64
 
@@ -32,10 +32,16 @@ class RepositoryAtForge(Inputs, frozen=True):
     server. Only an operator may set it."""
 
 
+def get_repository_identity(meta: MetaRegion, rules: TaskRules) -> RepositoryIdentity | None:
+    """Return what a project knows of its repository, from REPOSITORY_IDENTIFIED or else from its creation."""
+    first = RepositoryIdentity(meta.repository_id, meta.repository.removesuffix(".git")) if meta.repository_id else None
+    return rules.repository or first
+
+
 @guard
 def same_repository(c: Context[RepositoryAtForge]) -> Verdict:
-    """Reads the board's rules; refuses another id than the recorded one, unless an operator replaces the repository."""
-    known, sent = c.regions.tasks.rules.repository, c.inputs
+    """Reads the project's repository; refuses another id than the recorded one, unless an operator replaces it."""
+    known, sent = get_repository_identity(c.regions.meta, c.regions.tasks.rules), c.inputs
     if known and known.id != sent.id and not (sent.replaces and signed_by_operator(c)):
         return refused(
             f"the project's repository has the id {known.id}, and not {sent.id}; give the other repository a project "
@@ -48,7 +54,8 @@ def same_repository(c: Context[RepositoryAtForge]) -> Verdict:
 def record_repository(c: Context[RepositoryAtForge]) -> Mapping[str, Any]:
     """Store the id and the address, and keep the earlier addresses."""
     board, sent = c.regions.tasks, c.inputs
-    earlier = (*(known.addresses if (known := board.rules.repository) else ()), *sent.former)
+    known = get_repository_identity(c.regions.meta, board.rules)
+    earlier = (*(known.addresses if known else ()), *sent.former)
     former = tuple(each for each in dict.fromkeys(earlier) if each != sent.address)[:FORMER_ADDRESSES_MAX]
     return {
         "tasks": replace(

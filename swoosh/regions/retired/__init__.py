@@ -23,6 +23,7 @@ from swoosh.regions.retired import (  # noqa: F401
     ingestion_until_2,
     ingestion_until_8,
     lifecycle_until_5,
+    lifecycle_until_9,
     policy_until_3,
     policy_until_7,
     policy_until_9,

@@ -276,7 +276,7 @@ async def test_the_user_token_of_an_app_has_an_empty_list_of_scopes():
 async def test_a_repository_with_a_new_owner_is_followed(make):
     server = make()
     number, forge, writing = server.open_pull("ada", "work"), server.client(), server.client()
-    server.former_path, server.path = server.path, "team/globe"
+    server.rename("team/globe")
     assert (await forge.find_pull_request("work", "main")).number == number
     await writing.comment_on_pull(number, "Text")
     assert server.comments(number) == [("ada", "Text")]

@@ -30,18 +30,18 @@ def _user(login):
 
 
 class GitHubServer(ForgeServer):
-    """With `is_fine_grained`, tokens cannot read check runs. `former_path` is the name before a renaming.
+    """With `is_fine_grained`, tokens cannot read check runs.
 
     With `has_free_plan`, it is a private repository without drafts and rules. With `hides_rules`, tokens may not
     read branches.
     """
 
-    kind, is_fine_grained, former_path = ForgeKind.GITHUB, False, None
+    kind, is_fine_grained, id = ForgeKind.GITHUB, False, REPOSITORY_ID
     has_free_plan = hides_rules = False
 
     @property
     def root(self):
-        return f"/api/v3/(?:repos/{self.path}|repositories/{REPOSITORY_ID})"
+        return f"/api/v3/(?i:repos/{self.path}|repositories/{self.id})"
 
     def caller(self, path, headers):
         if path.startswith("/storage/"):
@@ -52,10 +52,11 @@ class GitHubServer(ForgeServer):
             raise Answer(401, {"message": "Bad credentials"}, x_github_request_id="1")
         if headers.get("x-github-api-version") != "2022-11-28":
             raise Answer(400, {"message": "The version of the API is not supported"})
-        if path.startswith(former := f"/api/v3/repos/{self.former_path}"):
-            moved = f"{self.api}/repositories/{REPOSITORY_ID}{path.removeprefix(former)}"
-            raise Answer(301, {"message": "Moved Permanently"}, location=moved)
         return user
+
+    def answer_for_old_name(self, method, rest):
+        moved = f"{self.api}/repositories/{self.id}{rest}"
+        return Answer(301 if method == "GET" else 307, {"message": "Moved Permanently"}, location=moved)
 
     # --- documents ----------------------------------------------------------------------------------------------------
 
@@ -129,7 +130,7 @@ class GitHubServer(ForgeServer):
     @route("GET", "~")
     def get_repository(self, call):
         return {
-            "id": REPOSITORY_ID,
+            "id": self.id,
             "full_name": self.path,
             "html_url": self.url,
             "clone_url": self.remote,

@@ -41,7 +41,7 @@ def _train_note(entry):
 class GitLabServer(ForgeServer):
     """`merged_results` has the trial merge on which pipelines run, by the commit. `scopes` are those of each token."""
 
-    kind, touch_ms, scopes, former_path = ForgeKind.GITLAB, 60_000, ("api",), None
+    kind, touch_ms, scopes, id = ForgeKind.GITLAB, 60_000, ("api",), PROJECT_ID
 
     def __init__(self, *given, **named):
         super().__init__(*given, **named)
@@ -49,7 +49,7 @@ class GitLabServer(ForgeServer):
 
     @property
     def root(self):
-        return f"/api/v4/projects/(?:{quote(self.path, safe='')}|{PROJECT_ID})"
+        return f"/api/v4/projects/(?i:{quote(self.path, safe='')}|{self.id})"
 
     def caller(self, path, headers):
         user = self.owner_of(headers.get("private-token") or headers.get("authorization", "").removeprefix("Bearer "))
@@ -57,9 +57,12 @@ class GitLabServer(ForgeServer):
             raise Answer(404, b"<html>Not Found</html>")
         if user is None:
             raise Answer(401, {"message": "401 Unauthorized"})
-        if self.former_path and path.startswith(former := f"/api/v4/projects/{quote(self.former_path, safe='')}"):
-            raise Answer(301, b"", location=f"{self.api}/projects/{PROJECT_ID}{path.removeprefix(former)}")
         return user
+
+    def answer_for_old_name(self, method, rest):
+        if method != "GET":
+            return Answer(405, {"message": "Non GET methods are not allowed for moved projects"})
+        return Answer(301, b"", location=f"{self.api}/projects/{self.id}{rest}")
 
     def _find(self, kind, number):
         return self.item(number, is_pull=kind == "merge_requests")
@@ -110,7 +113,8 @@ class GitLabServer(ForgeServer):
     @route("GET", "~")
     def get_project(self, call):
         return {
-            "id": PROJECT_ID,
+            "id": self.id,
+            "path_with_namespace": self.path,
             "web_url": self.url,
             "http_url_to_repo": self.remote,
             "ssh_url_to_repo": f"git@forge.example:{self.path}.git",

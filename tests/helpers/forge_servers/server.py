@@ -76,13 +76,16 @@ class ForgeServer(ForgeModel):
         interfere: gets each request first. It may return a reply instead of the forge's, or raise `NoResponse`.
         is_down: whether no connection can be made.
         lose_answers: how many of the next writes take effect without an answer.
+        former_paths: the names before each renaming, which redirect.
+        other: another repository at the same forge, which may have taken one of those names.
     """
 
-    kind = root = None
+    kind = root = id = other = None
 
     def __init__(self, clock=None, git=None, *, site="https://forge.example", path="ada/atlas"):
         super().__init__(clock, git)
         self.site, self.path = site, path
+        self.former_paths = []
         self.tokens = {name: f"token-of-{name}-0123456789" for name in ("ada", "grace", "eve")}
         self.requests, self.page_size_max = [], 100
         self.interfere, self.is_down, self.lose_answers = lambda request: None, False, 0
@@ -104,6 +107,15 @@ class ForgeServer(ForgeModel):
     def writes(self):
         """The requests that were meant to change something."""
         return [each for each in self.requests if each[0] != "GET" and not each[1].endswith("/graphql")]
+
+    def rename(self, path):
+        self.former_paths.append(self.path)
+        self.path = path
+
+    def create_other(self, path):
+        self.other = type(self)(self.clock, site=self.site, path=path)
+        self.other.id += 100
+        return self.other
 
     def client(self, user="ada", token=None, remote=None):
         """SWOOSH's client, with this person's token. It does not wait between writes."""
@@ -152,10 +164,16 @@ class ForgeServer(ForgeModel):
     def _answer(self, request):
         headers, parts = {name.lower(): value for name, value in request.headers.items()}, urlsplit(request.url)
         path = request.url.partition("?")[0].removeprefix(self.site)
+        if self.other and re.match(f"{self.other.root}(/|$)", path):
+            return self.other._answer(request)
         if self.git:
             self.follow_branches()
         try:
             call = Call(self.caller(path, headers), self.site + path, dict(parse_qsl(parts.query)), {})
+            for former in {each.lower() for each in self.former_paths} - {self.path.lower()}:
+                root = FORGES[self.kind].api_path + FORGES[self.kind].build_repository_api_path(former)
+                if f"{path}/".startswith(f"{root}/"):
+                    raise self.answer_for_old_name(request.method, path.removeprefix(root))
             call.body = json.loads(request.body or "{}")
             reply = reply_of(200, self._routed(request.method, path, call))
         except Answer as answer:

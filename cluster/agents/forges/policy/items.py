@@ -24,6 +24,7 @@ class ForgeRepository:
     """Describes a repository at a forge, and what the token's ``user`` may do there.
 
     ``addresses`` holds the repository's clone URL, web page and SSH address, as the forge gives them.
+    ``former`` are those that it is known to have had before a renaming or a transfer, oldest first.
     """
 
     url: str
@@ -32,6 +33,16 @@ class ForgeRepository:
     may_push: bool
     has_issues: bool
     addresses: tuple[str, ...] = ()
+    former: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class RepositoryLocation:
+    """Says where the repository with the forge's ``id`` is now: its ``path``, such as ``team/atlas``, and its page."""
+
+    id: str
+    path: str
+    url: str
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ Only the newest note on a topic applies.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from enum import Enum, StrEnum, auto
 
 from cluster.agents.forges.policy.handled_events import build_undated_event_entry
@@ -28,15 +28,19 @@ def derive_issue_task_id(number: int | str) -> str:
     return derive_task_id(f"issue-{number}")
 
 
-def qualify_issue_task_id(name: str, own: str, places: Sequence[str]) -> str:
+def qualify_issue_task_id(name: str, own: str, places: Sequence[str], tasks: Mapping[str, BoardTask]) -> str:
     """Return the task id for an issue. It is ``name`` if the issue is in the project's own repository.
 
     Otherwise a hash is appended, because different repositories use the same issue numbers. ``own`` is the normalized
-    address of the project's repository. ``places`` are the normalized addresses of the issue's repository.
+    address of the project's repository. ``places`` are those that the issue's repository has had, oldest first.
+    An issue keeps the newest of the ``tasks`` that an earlier release has made for it under any of them.
     """
-    if not places or not own or own in places:
+    if not places or not own:
         return name
-    return derive_task_id(f"{name}-{compute_hex_digest('repository', places[0].encode())[:8]}")
+    hashed = (derive_task_id(f"{name}-{compute_hex_digest('repository', each.encode())[:8]}") for each in places)
+    ids = [*[name] * (own in places), *hashed]
+    existing = (each for each in ids if each in tasks)
+    return max(existing, key=lambda each: tasks[each].number, default=ids[0])
 
 
 class IssueCloseAction(Enum):

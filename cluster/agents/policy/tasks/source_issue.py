@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from swoosh.state import BoardTask
+from msgspec.structs import replace
+
+from swoosh.state import BoardTask, TaskRules
 
 ISSUE_URL_PATTERN = re.compile(
     r"https?://[\w.:-]+/(?P<repository>[\w.-]+(?:/[\w.-]+)+?)(?:/-)?/(?:issues|work_items)/(?P<number>\d+)", re.ASCII
@@ -20,6 +22,14 @@ def parse_source_issue_url(task: BoardTask) -> re.Match[str] | None:
     any source.
     """
     return None if task.added_by else ISSUE_URL_PATTERN.fullmatch(task.source)
+
+
+def with_current_issue_url(task: BoardTask, rules: TaskRules) -> BoardTask:
+    """Return the task with its issue's address under the repository's current name, as another may have the old one."""
+    known, url = rules.repository, ISSUE_URL_PATTERN.fullmatch(task.source)
+    if not (known and url) or task.source[: url.end("repository")].lower() not in map(str.lower, known.former):
+        return task
+    return replace(task, source=known.address + task.source[url.end("repository") :])
 
 
 def find_brief_from_issue(tasks: Mapping[str, BoardTask]) -> str | None:
