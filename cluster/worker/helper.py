@@ -32,10 +32,11 @@ from cluster.agents.local.drivers import ProjectDrivers
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.tasks.source_issue import find_brief_from_issue, parse_source_issue_url
+from cluster.agents.project_repository import read_project_repository
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.settings import WorkspaceOptions
 from cluster.network.repositories import parse_repository_address
-from cluster.providers.lenient import derive_issue_project_id
+from cluster.providers.lenient import is_project_of_issue
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from cluster.worker.brief_issues import ClosedBriefSuspender
@@ -303,7 +304,7 @@ class Helper:
         Connect to the forge first, if one is configured, because git may need the forge's token to read the repository.
         """
         if access := self.settings.forge:
-            await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
+            await self._connect_to_project_forge(board, home, access)
         await prepare_for_workspaces(home, self.settings.workspaces, self.clock, board.print_project_message, None)
         return GitContent(
             WorkspaceFactory(home, self.clock, self.settings.sandbox),
@@ -316,12 +317,14 @@ class Helper:
         access = self.settings.forge
         if not access or access.only_pull_requests or not await _is_project_made_for_brief(board):
             return None
-        connection = await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
+        connection = await self._connect_to_project_forge(board, home, access)
         if (number := await _find_brief_issue_number(board, connection)) is None:
             return None
         forge, say = connection.forge, board.print_project_message
         sync = IssueSync(board, forge, self.clock, say, may_judge=False, only_brief=number)
-        self._suspender.watch(board, sync, forge, connection.address.url, number)
+        known = (await read_project_repository(board)).identity
+        repository = f"{connection.address.api} {known.id}" if known else connection.address.url
+        self._suspender.watch(board, sync, forge, repository, number)
         return sync
 
     async def _prepare_drivers(self, board: _SharedStreamBoard, home: RepositoryHome) -> ProjectDrivers:
@@ -340,8 +343,7 @@ class Helper:
         if access is None:
             board.print_project_message(f"merges in {home.top}")
             return assemble()
-        remote, kind = GitRemote(home.git_folder, home.remote or "origin"), access.only_pull_requests
-        connection = await self._connect_to_forge(remote, access)
+        connection, kind = await self._connect_to_project_forge(board, home, access), access.only_pull_requests
         forge = connection.forge
         delivery = Delivery(forge.kind.value, reopens=True) if kind else Delivery(forge.kind.value, stacks=True)
         follows_issues = kind is None and not await _is_project_made_for_brief(board)
@@ -352,6 +354,14 @@ class Helper:
                 await discovery.ensure_task_label(connection, found)
         board.print_project_message(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
         return assemble(forge=forge, delivery=delivery, follows_issues=follows_issues, may_judge=False)
+
+    async def _connect_to_project_forge(
+        self, board: _SharedStreamBoard, home: RepositoryHome, access: ForgeAccess
+    ) -> ForgeConnection:
+        connection = await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
+        if not access.only_pull_requests:
+            connection.tracker.follow(board, board.print_project_message)
+        return connection
 
     async def _connect_to_forge(self, remote: GitRemote, access: ForgeAccess) -> ForgeConnection:
         """Connect to the forge that hosts the project's ``remote``.
@@ -398,8 +408,9 @@ async def _find_brief_issue_number(board: _SharedStreamBoard, connection: ForgeC
         return None
     labelled = await connection.forge.list_labelled_issues(BRIEF_ISSUE_LABEL)  # a long id has lost its number
     numbers = (*map(int, re.findall(r"\d+", board.project)), *(each.number for each in labelled))
-    path = connection.address.path.lower()
-    return next((each for each in numbers if derive_issue_project_id(path, each) == board.project), None)
+    first, known = await read_project_repository(board)
+    is_own = partial(is_project_of_issue, board.project, first, known.id if known else None)
+    return next(filter(is_own, numbers), None)
 
 
 async def _open_project_repository(client: Client, project: str, *, owner: str = "") -> RepositoryHome:
@@ -411,14 +422,14 @@ async def _open_project_repository(client: Client, project: str, *, owner: str =
         GitError: The repository cannot be reached.
         ValueError: The project names no usable repository.
     """
-    state = await client.state(project, projection=["Meta"])
-    named = state.projection["Meta"]["Repository"] if state else ""
-    if not named:
+    repository = await read_project_repository(Board(client, project))
+    if not repository.first:
         raise ValueError("the project names no repository, so the helper neither merges its work nor ingests content")
-    address = parse_repository_address(named)
+    address, current = map(parse_repository_address, (repository.first, repository.current))
+    owner += f" {repository.identity.id}" if repository.identity else ""  # another repository may take the address
     parts = urlsplit(address)
     return (
         await find_repository_home(Path(unquote(parts.path)))
         if parts.scheme == "file"
-        else await open_cached_clone(address, owner=owner)
+        else await open_cached_clone(address, owner=owner, moved_to=current)
     )

@@ -149,6 +149,25 @@ async def test_a_long_brief_goes_through_an_unmet_criterion_to_its_end(found, ma
     wait_for_comment("The brief was dropped: its issue was closed")
 
 
+async def test_a_brief_keeps_its_project_when_another_repository_takes_the_name(found, machine, tmp_path):
+    atlas, everybody = await deploy(found, machine, tmp_path, WORK.format(folder=tmp_path, plan=json.dumps(PLAN)))
+    old, (hook,) = atlas.path, atlas.call("ada", "GET", "/hooks")
+    atlas.open_issue("ada", "Design Brief: a parser", "Parse dates.", ["chorus-entrypoint"])
+    until("the plan", lambda: "swoosh:plan" in str(atlas.comments(1)), *everybody)
+    atlas.rename(f"{old}-globe")
+    other, config = shared_gitea().new_repository(old.partition("/")[2]), hook["config"] | {"secret": SECRET}
+    other.call("ada", "POST", "/hooks", type="gitea", active=True, events=hook["events"], config=config)
+    other.open_issue("ada", "Design Brief: a printer", "Print dates.", ["chorus-entrypoint"])
+    atlas.label("ada", 1, "urgent")
+    until("the other plan", lambda: "swoosh:plan" in str(other.comments(1)), *everybody)
+    with Terminal(everybody[0], "review", "--project", f"{old.replace('/', '.')}-1", "--key", "operator.pem") as review:
+        await review.answers("[a]ccept", "a")
+        assert await review.ends() == 0
+    assert f"Part of {atlas.url}/issues/1" in until("a pull request", atlas.pulls, *everybody)[0]["body"]
+    assert len({each["commit"]["id"] for each in other.call("ada", "GET", "/branches")}) == 1
+    assert "globe" not in everybody[0].sh("swoosh projects")
+
+
 def test_the_council_of_swoosh_up_opens_pull_requests(machine, tmp_path):
     gitea = shared_gitea()
     atlas = gitea.new_repository(private=True)

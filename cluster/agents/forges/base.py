@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from abc import abstractmethod
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Iterable
 from typing import ClassVar
 
 from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
-from cluster.agents.forges.http import ForgeHttpClient, RequestRejected
+from cluster.agents.forges.http import ForgeHttpClient, LocationCheck, RequestRejected
 from cluster.agents.forges.interface import TITLE_CHARS_MAX, Forge, ForgeAddress, ForgeError, ForgeItemNotFound
 from cluster.agents.forges.policy.items import (
     ForgeComment,
@@ -74,8 +74,8 @@ class ForgeClient(Forge):
         self._http.move_to(api_path)
         self._former = former
 
-    def call_before_requests(self, check: Callable[[], Awaitable[None]]) -> None:
-        """Await ``check`` before each request about the repository. It may call ``set_location``, or raise."""
+    def set_location_check(self, check: LocationCheck) -> None:
+        """Await ``check`` around requests about the repository. It may call ``set_location``, or raise."""
         self._http.check_location = check
 
     async def has_write_access(self, login: str) -> bool:

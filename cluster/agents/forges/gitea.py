@@ -373,6 +373,7 @@ class GiteaType(ForgeType):
         authorization=lambda token: {"Authorization": f"token {token}"},
         page_size=("limit", _PAGE_SIZE),
         links_pages=False,
+        takes_repository_id=False,
     )
     api_path = "/api/v1"
     hosts = ("codeberg.org", "gitea.com")

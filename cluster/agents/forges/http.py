@@ -53,6 +53,9 @@ TokenSource = Callable[[], Awaitable[str]]
 
 The function is called before the first request, and whenever the forge refuses the token.
 """
+LocationCheck = Callable[[float], Awaitable[None]]
+"""Finds out where the repository is now, unless it has done so within the given number of seconds."""
+LOCATION_SECONDS = 60.0
 Query = Mapping[str, str | int]
 
 
@@ -70,6 +73,7 @@ class ForgeHttpConventions:
         page_size: the name of the query parameter for the size of a page, and its largest value.
         links_pages: whether every page links to the next one, if there is one.
         write_seconds: the minimum time between two writes.
+        takes_repository_id: whether every request can name the repository by its id.
     """
 
     name: str
@@ -78,6 +82,7 @@ class ForgeHttpConventions:
     page_size: tuple[str, int]
     links_pages: bool = True
     write_seconds: float = 0.0
+    takes_repository_id: bool = True
     headers: Mapping[str, str] = field(default_factory=dict)
 
 
@@ -114,7 +119,7 @@ class ForgeHttpClient:
     Attributes:
         now_ms: the forge's time at its latest response.
         has_moved: whether the repository has turned out to have a new name or owner.
-        check_location: is awaited before each request about the repository.
+        check_location: makes sure that the repository is still where it was, unless that was seen a moment ago.
     """
 
     def __init__(
@@ -134,7 +139,8 @@ class ForgeHttpClient:
         self._next_write, self._server_errors = -math.inf, 0
         self.name = f"{dialect.name} at {address.host}"
         self.now_ms, self.has_moved = 0, False
-        self.check_location: Callable[[], Awaitable[None]] | None = None
+        self.check_location: LocationCheck | None = None
+        self._read_hashes: dict[str, int] = {}
 
     def move_to(self, root: str) -> None:
         """Make ``root`` the repository's path in the API."""
@@ -261,29 +267,45 @@ class ForgeHttpClient:
 
     async def get_json_if_exists(self, path: str) -> LenientJson:
         """Send a GET request, and return its JSON body, or null if the item is missing or hidden from the token."""
-        if self.check_location:
-            await self.check_location()
-        reply = await self._send_with_cache("GET", self._build_request_url(path))
+        reply = await self._send_to_repository("GET", path)
         if reply.status in _REDIRECTS:
             await self._follow_repository_move()
-            reply = await self._send_with_cache("GET", self._build_request_url(path))
+            reply = await self._send_to_repository("GET", path)
         if reply.status >= 500:
             raise self._build_error_from_response(f"GET {urlsplit(self._build_request_url(path)).path}", reply)
         return LenientJson.from_json_bytes(reply.body) if reply.status in (200, 304) else LenientJson()
 
     async def request(self, method: str, path: str, query: Query | None = None, body: object = None) -> HttpReply:
         """Send a request, and return the response or raise ``ForgeError``. A 304 response gets the cached body."""
-        if self.check_location:
-            await self.check_location()
         url = self._build_request_url(path, query)
-        reply = await self._send_with_cache(method, url, body)
+        reply = await self._send_to_repository(method, path, query, body)
         if reply.status in (*_REDIRECTS, 404, 405, 410):  # GitLab redirects only reads, and refuses a write with 405
             await self._follow_repository_move()
             if self._build_request_url(path, query) != url:
-                reply = await self._send_with_cache(method, self._build_request_url(path, query), body)
+                reply = await self._send_to_repository(method, path, query, body)
         if reply.status < 300 or reply.status == 304:
             return reply
         raise self._build_error_from_response(f"{method} {urlsplit(url).path}", reply)
+
+    async def _send_to_repository(
+        self, method: str, path: str, query: Query | None = None, body: object = None
+    ) -> HttpReply:
+        """Send a request. If it has to name the repository, make sure that no other one has just taken that name.
+
+        That is checked before a write, and after a read with a new result.
+        """
+        check, is_by_name = self.check_location, not self._dialect.takes_repository_id
+        if check:
+            await check(0.0 if is_by_name and method != "GET" else LOCATION_SECONDS)
+        reply = await self._send_with_cache(method, url := self._build_request_url(path, query), body)
+        if check and is_by_name and method == "GET" and self._read_hashes.get(url) != hash(reply.body):
+            await check(0.0)
+            if url != self._build_request_url(path, query):
+                return await self._send_to_repository(method, path, query)
+            if len(self._read_hashes) >= CACHE_ENTRIES_MAX:
+                self._read_hashes.clear()
+            self._read_hashes[url] = hash(reply.body)
+        return reply
 
     def _build_request_url(self, path: str, query: Query | None = None) -> str:
         return (path if path.startswith("http") else self._root + path) + (f"?{urlencode(query)}" if query else "")
@@ -293,6 +315,8 @@ class ForgeHttpClient:
 
         Raise ``ForgeError`` if it is missing, which distinguishes a missing repository from a missing item.
         """
+        if self.check_location:
+            return await self.check_location(0.0)
         reply = await self._send_with_cache("GET", self._root)
         if reply.status in (404, 410):
             raise ForgeError(

@@ -1,6 +1,6 @@
 """Follows a project's repository by the forge's id when it is renamed or transferred.
 
-A forge redirects an old name only until another repository takes it. So before the API or git is used, the tracker asks
+A forge redirects an old name only until another repository takes it. So when the API or git is used, the tracker asks
 where the id is now, and corrects the client and the git remote. It records the id and each new address on the board.
 """
 
@@ -17,12 +17,11 @@ from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.base import ForgeClient
 from cluster.agents.forges.interface import ForgeAddress, ForgeError, TokenLacksPermission
 from cluster.agents.forges.policy.items import RepositoryLocation
-from cluster.agents.forges.policy.polling import SECONDS_MIN
 from cluster.agents.forges.registry import FORGES
 from cluster.agents.git.command import Git, GitError
 from cluster.agents.git.remote import ADDRESS_CHECKS, RemoteAccessRefused
 from cluster.agents.policy.tasks.source_issue import parse_source_issue_url
-from cluster.agents.project_repository import read_project_repository, replace_repository_path
+from cluster.agents.project_repository import ProjectRepository, read_project_repository, replace_repository_path
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Board, ClientError
 from swoosh.state import RepositoryIdentity
@@ -45,7 +44,7 @@ class RepositoryTracker:
         self._client, self._address, self._git, self._remote, self._clock = client, address, git, remote, clock
         self._type, self._path = FORGES[address.kind], address.path
         self._known: RepositoryIdentity | None = None
-        self._checked_until = self._record_at = -math.inf
+        self._checked_at = self._record_at = -math.inf
         self._other: OtherRepository | None = None
         self._lock = asyncio.Lock()
 
@@ -58,19 +57,21 @@ class RepositoryTracker:
     def follow(self, board: Board, say: Callable[[str], None]) -> None:
         """From now on, use the forge and the remote only for the repository of ``board``."""
 
-        async def check() -> None:
+        async def check(seconds: float) -> None:
+            earliest = self._clock.monotonic() - seconds
             async with self._lock:
-                if self._clock.monotonic() >= self._checked_until:
+                if self._checked_at <= earliest:
+                    began, self._checked_at = self._clock.monotonic(), -math.inf
                     await self._refresh(board, say)
-                    self._checked_until = self._clock.monotonic() + SECONDS_MIN
+                    self._checked_at = began
 
         async def check_for_git() -> None:
             with suppress(ForgeError):  # git may work while the API does not
-                await check()
+                await check(0.0)
             if self._other:
                 raise RemoteAccessRefused(str(self._other), str(self._other))
 
-        self._client.call_before_requests(check)
+        self._client.set_location_check(check)
         ADDRESS_CHECKS[self._git.folder, self._remote] = check_for_git
 
     async def _refresh(self, board: Board, say: Callable[[str], None]) -> None:
@@ -149,9 +150,23 @@ class RepositoryTracker:
                     await self._git("config", f"remote.{self._remote}.{name}", moved)
             say(f"The repository has moved to {found.url}, and the remote {self._remote} now points there.")
             self._path = found.path
-        self._client.set_location(self._type.build_repository_api_path(found.path), former)
+        by_id, by_name = self._type.build_repository_id_path(found.id), self._type.build_repository_api_path(found.path)
+        self._client.set_location(by_id if self._type.dialect.takes_repository_id else by_name, former)
         with suppress(GitError):  # another process may hold git's lock, and the board has the id too
             await self._git("config", _ID_SETTING, f"{found.id} {self._address.host}/{self._path}")
+
+
+def follow_recorded_address(board: Board, git: Git, remote: str) -> None:
+    """On a machine without a token, let ``remote`` follow the addresses that other machines record on ``board``."""
+
+    async def check() -> None:
+        with suppress(ClientError):
+            if (known := (await board.excerpt()).board.rules.repository) and known.former:
+                url = await git("remote", "get-url", remote)
+                if (current := ProjectRepository(url, known).current) != url:
+                    await git("config", f"remote.{remote}.url", current)
+
+    ADDRESS_CHECKS[git.folder, remote] = check
 
 
 def _explain_other_repository(project: str, known: RepositoryIdentity, other: RepositoryLocation) -> str:

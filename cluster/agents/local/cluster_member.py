@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from cluster.agents.councils.policy.seats import NoSeatAvailable, decide_seat_action
+from cluster.agents.forges.tracking import follow_recorded_address
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.home import ClusterMembershipFile, RepositoryHome, open_cached_clone
 from cluster.agents.interfaces import RepositoryError
@@ -172,6 +173,7 @@ class CouncilMemberRunner:
             SharedBranches(home.git_folder, home.remote),
             (await Board(client, project).excerpt()).board.rules,
         )
+        follow_recorded_address(Board(client, project), branches.git, home.remote)
         if tip := await branches.read_branch_tip(rules.base or await branches.find_default_branch()):
             await branches.git("update-ref", "--no-deref", "HEAD", tip)
         given_token = self.access.token if isinstance(self.access.token, str) else None

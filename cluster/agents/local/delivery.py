@@ -125,6 +125,8 @@ class AcceptedWorkDeliverer:
             await self._clock.sleep(compute_poll_interval_seconds(self._clock.monotonic() - began))
             with suppress(ClientError):
                 current = (await self._board.read()).rules.delivery or None
+                if is_set_by_forge_option(current) and not forge:
+                    self._use.follow_repository_of(self._board, self._say)
                 await self._use.connect_if_required(current)
                 if current != rule or self._get_forge_client(current) is not forge:
                     return current
@@ -159,7 +161,7 @@ async def apply_delivery_options(board: Board, use: ForgeConnector, say: Callabl
         say("--forge-token-file and --forge-api are ignored, because this project was not started with --forge.")
     if use.options.wanted is False:
         use.forget_saved_settings()
-    else:
+    if is_set_by_forge_option(rule):
         use.follow_repository_of(board, say)
     await use.connect_if_required(rule, before.rules.base)
     if is_set_by_forge_option(rule) and not use.home.remote:

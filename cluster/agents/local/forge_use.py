@@ -21,6 +21,7 @@ from cluster.agents.forges.discovery import ForgeConnection, GitRemote
 from cluster.agents.forges.interface import Forge, ForgeUnusable, TokenRefused
 from cluster.agents.forges.policy.items import ForgeRepository
 from cluster.agents.forges.tokens import HostChosenBy, TokenFinder, hide_forge_tokens
+from cluster.agents.forges.tracking import follow_recorded_address
 from cluster.agents.git.remote import GitRemoteUnavailable
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
@@ -104,6 +105,10 @@ class ForgeConnector:
         self._project = board, say
         if self.connection:
             self.connection.tracker.follow(board, say)
+        elif self.home.remote:
+            follow_recorded_address(
+                board, GitRemote(self.home.git_folder, self.home.remote).branches.git, self.home.remote
+            )
 
     async def prepare_forge_for_startup(self, base: str, say: Callable[[str], None]) -> None:
         """Prepare the forge before the cluster starts. With --forge, check everything, and then create the label.

@@ -10,10 +10,11 @@ import pytest
 from cluster.agents.forges import tracking
 from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.git.branches import SharedBranches
-from cluster.agents.git.remote import RemoteAccessRefused
+from cluster.agents.git.remote import ADDRESS_CHECKS, RemoteAccessRefused
 from cluster.agents.policy.tasks.source_issue import with_current_issue_url
 from cluster.agents.project_repository import ProjectRepository
 from cluster.runtime.clock import SystemClock
+from swoosh.state import RepositoryIdentity
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
 from tests.helpers.gitea import shared_gitea
@@ -41,8 +42,7 @@ class Clone:
 
 
 @pytest.fixture(params=[GitHubServer, GitLabServer, pytest.param(None, marks=pytest.mark.system, id="gitea")])
-def clone(request, tmp_path, monkeypatch):
-    monkeypatch.setattr(tracking, "SECONDS_MIN", 0)
+def clone(request, tmp_path):
     place = request.param() if request.param else shared_gitea().new_repository(empty=True)
     place.open_issue("ada", "Ours")
     return Clone(place, tmp_path / "atlas")
@@ -55,7 +55,9 @@ async def test_it_is_followed_although_another_repository_takes_its_name(clone, 
     place.rename(f"team-{old.partition('/')[2]}/globe")
     (other := place.create_other(old)).open_issue("ada", "Theirs")
     forge = clone.start() if restarts else forge
+    assert (await forge.issue(1)).title == "Ours"
     await forge.comment_on_issue(1, "Hello")
+    await ADDRESS_CHECKS[clone.branches.git.folder, "origin"]()
     assert (place.comments(1), other.comments(1)) == ([("ada", "Hello")], [])
     rules, tasks = clone.board.story.board
     assert rules.repository.addresses == (other.url, place.url) and clone.remote == place.remote
@@ -99,3 +101,11 @@ async def test_a_repository_that_was_made_anew_is_used_only_after_the_printed_co
         clone.board.story.does("pam", "REPOSITORY_IDENTIFIED", **inputs)
     clone.board.story.does("op", "REPOSITORY_IDENTIFIED", **inputs)
     assert (await forge.issue(1)).title == "Theirs"
+
+
+async def test_a_machine_without_a_token_follows_the_board(tmp_path):
+    clone = Clone(place := GitHubServer(), tmp_path / "atlas")
+    await clone.board.identify_repository(RepositoryIdentity("7", f"{place.site}/team/globe", (place.url,)))
+    tracking.follow_recorded_address(clone.board, clone.branches.git, "origin")
+    await ADDRESS_CHECKS[clone.branches.git.folder, "origin"]()
+    assert clone.remote == f"{place.site}/team/globe.git"

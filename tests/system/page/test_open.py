@@ -8,10 +8,12 @@ from playwright.async_api import expect
 
 from cluster.agents.policy.plans.goals import NewGoal
 from tests.helpers.caller_tls import Authority
+from tests.helpers.gitea import needs_gitea
 from tests.helpers.machines import machine, until
 from tests.helpers.page import assert_accessible
+from tests.helpers.runner_site import site
 
-__all__ = ["machine"]
+__all__ = ["machine", "site"]
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(600)]
 
 PLAN = {"tasks": [{"id": "coast", "title": "Draw the coast", "acceptance": ["It is drawn"]}]}
@@ -19,6 +21,10 @@ WORK = f"""
 if test -n "$SWOOSH_PLAN_FILE"; then echo '{json.dumps(PLAN)}' > "$SWOOSH_PLAN_FILE"
 elif grep -q Turquoise "$SWOOSH_TASK_FILE"; then echo 'a turquoise line' > coast.txt
 else echo 'QUESTION: Which colour?'
+fi"""
+BRIEF_WORK = f"""
+if test -n "$SWOOSH_PLAN_FILE"; then echo '{json.dumps(PLAN)}' > "$SWOOSH_PLAN_FILE"
+else echo done > "$SWOOSH_TASK_ID.txt"
 fi"""
 
 
@@ -94,4 +100,38 @@ async def test_a_goal_is_steered_from_another_machine_over_tls(found, machine, p
     await expect(page.locator("main")).to_contain_text("a turquoise line")
     await expect(page.locator("main")).to_contain_text("Your key may only read")
     await expect(page.get_by_role("button", name="Add task")).to_have_count(0)
+    await page.close()
+
+
+@needs_gitea
+@pytest.mark.extended
+async def test_several_briefs_go_on_when_another_repository_takes_the_name(site, page):
+    runner, atlas = site.start_runner("runner-1", work=BRIEF_WORK), site.atlas
+    atlas.call("ada", "PUT", "/collaborators/eve", permission="read")
+    atlas.open_issue("ada", "An atlas", "Draw the map.", ["swoosh-brief"])
+    atlas.open_issue("ada", "Rivers", "- [ ] Write tests", ["swoosh-brief"])
+    atlas.open_issue("eve", "Lakes", "- [ ] Write tests")
+    atlas.open_issue("ada", "A typo", labels=["swoosh"])
+    atlas.next_second()
+    atlas.label("ada", 3, "swoosh-brief")
+    until("two pull requests", lambda: len(atlas.pulls()) == 2 and "swoosh:plan" in str(atlas.comments(3)), runner)
+    old = atlas.path
+    atlas.rename(f"{old}-globe")
+    (other := atlas.create_other(old)).open_issue("ada", "Theirs", labels=["swoosh"])
+
+    url = await open_page(
+        page, site.admin, f"--cluster my-cluster --key {site.cluster.keys}/operator.pem", site.admin.home
+    )
+    await page.goto(f"{url}#/{site.project}")
+    await expect(page.locator("main")).to_contain_text("Lakes")
+    await page.goto(f"{url}#/{site.project}/tasks/brief-3")
+    await page.get_by_role("button", name="Accept").click()
+    await page.get_by_role("dialog").get_by_role("button", name="Accept").click()
+    atlas.close("ada", 1)
+    await asyncio.to_thread(until, "the closing", lambda: "dropped" in str(atlas.comments(1)), runner)
+    (pull,) = await asyncio.to_thread(until, "the third pull request", lambda: atlas.pulls()[2:], runner)
+    assert f"Part of {atlas.url}/issues/3" in pull["body"]
+    tasks = json.loads(site.shows("tasks --all -o json"))["tasks"]
+    assert len(tasks) == 6 and [name for name, each in tasks.items() if each["State"] == "DROPPED"] == ["brief-1"]
+    assert not other.comments(1) and other.call("ada", "GET", "")["empty"]
     await page.close()
