@@ -44,7 +44,11 @@ def format_plan_awaiting_review(task: BoardTask, *, runs_commands: bool) -> str:
     summary = f"\n{replace_unprintable(task.note)}" if task.note else ""
     tasks = format_proposed_tasks(get_pending_proposal(task), runs_commands=runs_commands)
     return "\n\n".join(
-        (f"{to_one_line(task.agent)} proposes this plan.{summary}", *format_proposed_brief_plan(task), f"{tasks}\n")
+        (
+            f"{to_one_line(task.agent) or 'Its checklist'} proposes this plan.{summary}",
+            *format_proposed_brief_plan(task),
+            f"{tasks}\n",
+        )
     )
 
 

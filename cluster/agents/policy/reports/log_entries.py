@@ -158,6 +158,8 @@ def _describe_logged_action(record: WalRecordJson) -> str:
             return "reported as a runner" + ("" if logged.get("ready", True) else " that cannot work")
         case "AGENTS_RESUMED":
             return "resumed the agents"
+        case "REPOSITORY_IDENTIFIED":
+            return "recorded the repository's id and address"
         case "TASK_DELIVERY_SET":
             forge = logged.get("forge")
             return f"chose delivery by pull request at {forge}" if forge else "ended the delivery by pull request"

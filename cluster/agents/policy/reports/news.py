@@ -125,7 +125,8 @@ def describe_task_progress(name: str, board: BoardSnapshot) -> str:
         case RetryLimitReached() | StuckUntilRetry():
             return f"{name} needs you, it {explain_stuck_status(status)} (`swoosh task show {name}`)"
         case PlanProposed(tasks):
-            return f"{name} needs you, {agent} proposes {format_count_with_noun(len(tasks), 'task')} (`{step}`)"
+            author = agent or "its checklist"
+            return f"{name} needs you, {author} proposes {format_count_with_noun(len(tasks), 'task')} (`{step}`)"
         case InReview() if task.is_held_after_acceptance:
             return f"{name} is in review again; {why or 'its approvals no longer suffice'} (`swoosh task show {name}`)"
         case InReview() if why:

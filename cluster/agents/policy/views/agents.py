@@ -136,7 +136,7 @@ def _build_remote_pool_rows(claimants: Iterable[str], source: BoardViewInputs) -
             activity = AgentActivity.IDLE if pool.available else AgentActivity.PAUSED
             labels = f", with {format_label_phrase(pool.labels)}" if pool.labels else ""
             yield AgentListRow(
-                name=to_short_line(name if pool.size == 1 else stem),
+                name=to_short_line(name if pool.size == 1 or source.board.council else stem),
                 activity=activity,
                 status=Badge("Present")
                 if pool.available and role is AttemptRole.REVIEW

@@ -399,7 +399,7 @@ def _build_task_need(kind: NeedKind, name: str, source: BoardViewInputs) -> Need
         case EndedWithQuestion(question):
             return need(f"The agent asks: {question}", answer, detail=replace_hidden_characters(question))
         case PlanProposed(tasks):
-            proposes = f"{task.agent} proposes {format_count_with_noun(len(tasks), 'task')}"
+            proposes = f"{task.agent or 'Its checklist'} proposes {format_count_with_noun(len(tasks), 'task')}"
             return need(f"{proposes}. Nothing begins before you accept the plan.", format_plan_review_command(name))
         case InReview(holds, unpushed=str(unpushed), is_withheld=True):
             sentence = f"{wording.format_as_sentence(unpushed)} {' '.join(map(wording.format_as_sentence, holds))}"
