@@ -190,6 +190,18 @@ def test_a_lasting_obstacle_is_announced_once_each_time_that_it_comes(planned):
 
 
 @slow
+def test_a_runners_report_reaches_the_issue_and_its_account_accepts_nothing(planned):
+    install = "`npm install -g @openai/codex`"
+    problem = {"code": "tools", "text": f"install it with {install}", "command": "swoosh doctor /srv/atlas"}
+    planned.does("root", "RUNNERS_ENABLED", None)
+    planned.does("op", "RUNNER_REPORTED", None, lease_ms=120_000, active=True, problems=[problem], forge_user="grace")
+    assert "this account's token" in planned.write("/swoosh accept")
+    planned.wait(70)
+    (comment,) = planned.comments("obstacle")
+    assert install in comment and problem["command"] in comment
+
+
+@slow
 @pytest.mark.parametrize(("late_seconds", "posts"), [(0, 1), (30, 1), (200, 2)])
 def test_a_comment_that_appears_after_its_request_has_failed_is_there_once(site, late_seconds, posts):
     def delay(request):

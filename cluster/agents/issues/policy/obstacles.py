@@ -6,6 +6,7 @@ the same cause is announced again if it comes back, and not because a runner has
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from itertools import count
 
@@ -14,8 +15,8 @@ from cluster.agents.forges.policy.handled_events import build_undated_event_entr
 from cluster.agents.issues.policy.facts import IssueFacts
 from cluster.agents.issues.policy.issue_view import IssueView
 from cluster.agents.issues.policy.steps import SteerTask
-from cluster.agents.issues.policy.writes import IssueWrite, escape_as_one_line, post_once
-from cluster.agents.policy.inert_text import format_safe_block_quote, format_safe_code_block
+from cluster.agents.issues.policy.writes import IssueWrite, post_once
+from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE, format_safe_block_quote, format_safe_code_block
 from cluster.agents.policy.views import needs
 from cluster.agents.policy.views.cards import ColourTone
 from cluster.agents.policy.views.needs import NeedForPerson
@@ -25,6 +26,8 @@ from swoosh.state import BoardTask, SteeringAction, TaskState, WaitCause
 LASTING_SECONDS, ENDED_SECONDS = 60.0, 300.0
 """A need is an obstacle once it has been seen for the first time span, and has ended once it is gone for the second."""
 _SHOWN_MAX, _RUNNER_NEED = 10, "runner"
+_INSTALL_COMMAND_PATTERN = re.compile(rf"(`npm install -g @){ZERO_WIDTH_SPACE}([\w-]+/[\w-]+`)")
+"""Matches a package name that was disabled like a mention. In code it notifies nobody, and people will copy it."""
 _SHOWN_ELSEWHERE = (needs.PLAN_REVIEW_NEED.code, needs.QUESTION_NEED.code, needs.AGENT_REQUEST_NEED.code)
 _NEVER_TRANSIENT = (needs.PERMISSION_NEED.code, needs.STUCK_TASK_NEED.code, needs.WITHHELD_PUSH_NEED.code)
 
@@ -70,7 +73,8 @@ def format_obstacle(facts: IssueFacts, need: NeedForPerson) -> Iterator[str]:
     """Yield the cause and the remedy. Leave out outputs and agents' commands, since the issue may be public."""
     whole = need.detail if need.kind == _RUNNER_NEED else None
     sentence = "The agent waits for a permission." if need.request else whole or need.sentence
-    yield format_safe_block_quote(f"**{need.title}**\n\n{sentence}")
+    quoted = format_safe_block_quote(f"**{need.title}**\n\n{sentence}")
+    yield _INSTALL_COMMAND_PATTERN.sub(r"\1\2", quoted) if need.kind == _RUNNER_NEED else quoted
     task = facts.work.get(need.task or "")
     if task and can_retry_from_issue(task):
         yield f"Comment `/swoosh retry{f' {need.task}' * facts.is_brief}`, with advice if you have any."
@@ -95,7 +99,7 @@ def announce_obstacles(view: IssueView, facts: IssueFacts) -> Iterator[IssueWrit
         if facts.is_brief or facts.name == next(held_up, facts.name):
             markers = (f"obstacle {topic} {facts.task.number}.{number}" for number in count(1))
             marker = next(each for each in markers if not _has_ended(facts.task, each))
-            heading = f"**SWOOSH needs a person: {escape_as_one_line(need.label.lower())}.**"
+            heading = "**SWOOSH: this needs a person.**"
             yield from post_once(view, marker, (heading, *format_obstacle(facts, need)))
 
 
