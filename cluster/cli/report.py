@@ -57,6 +57,7 @@ def _build_and_print_report(repository: Path, output: str, *, stop_first: bool) 
     from cluster.agents.local import background
     from cluster.agents.local.files import get_run_record_path
     from cluster.agents.local.records import build_current_report
+    from cluster.cli.forge_options import set_up_saved_forge_token
     from cluster.cli.service import remove_service
 
     async def go() -> RunReport:
@@ -78,6 +79,7 @@ def _build_and_print_report(repository: Path, output: str, *, stop_first: bool) 
                 f"Agents that were started separately are still running: {', '.join(others)}. "
                 "To stop them, press Ctrl-C where `swoosh agent` runs, or end their MCP session."
             )
+        await set_up_saved_forge_token(home)
         return await build_current_report(home, clock)
 
     try:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
@@ -34,7 +33,7 @@ async def install_service(request: UpOptions, prepare: Callable[[], Awaitable[bo
     earlier = _find_own_unit(home, service.load_service_settings(home))
     if service.has_systemd():
         await unit.require_start_at_boot()
-    os.environ.pop("SSH_AUTH_SOCK", None)  # it ends with the session, so the trial run must do without it
+    service.disconnect_ssh_agent()
     is_prepared = False
     try:
         if earlier:
@@ -50,7 +49,7 @@ async def install_service(request: UpOptions, prepare: Callable[[], Awaitable[bo
     if earlier and earlier.name != unit.name:  # the folder was moved
         await earlier.remove()
     notify = {NOTIFY_URLS_VARIABLE: " ".join(request.notify)} if request.notify else {}
-    service.save_service_settings(home, request.list_options_for_restart(), {**os.environ, **notify})
+    service.save_service_settings(home, request.list_options_for_restart(), notify)
     if not service.has_systemd():
         print_message(
             "This machine has no systemd, so nothing runs yet. Let your supervisor keep this command running:"

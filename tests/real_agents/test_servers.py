@@ -31,14 +31,13 @@ def set_up_runner(root, access):
     invited = type_in(root, f"swoosh invite runner-1 --repository {root}/atlas.git {access}/admin.pem -o json")
     options = "--council --agent claude --setup '' --check '' --service"
     service = type_in(root, f"SYSTEMD_OFFLINE=1 swoosh join {json.loads(invited)['invitation']} {options}")
-    type_in(root / "atlas", "swoosh task add 'Count the seas'")
     return [service]
 
 
 def set_up_member(root, access):
     setting = json.dumps({"name": "council_tasks", "value": "board"})
     type_in(root, f"swoosh propose SETTING_SET --project @cluster --inputs '{setting}' {access}/admin.pem")
-    project = {"brief": "- [ ] Count the seas", "repository": f"file://{root}/atlas.git", "planned_roles": ["lead"]}
+    project = {"brief": "- [ ] Draw the map", "repository": f"file://{root}/atlas.git", "planned_roles": ["lead"]}
     inputs = json.dumps(project | {"formation": {}})
     type_in(root, f"swoosh propose PROJECT_CREATED --project atlas --inputs '{inputs}' {access}/operator.pem")
     return [f"swoosh helper {access}/proposer.pem", f"swoosh agent --agent claude {access}/agent-1.pem"]
@@ -65,8 +64,12 @@ async def test_the_agent_runs_the_tests(name, root, model, set_up):
         for number, line in enumerate(set_up(root, f"--endpoint {cluster.endpoints[0]} --key {cluster.keys}")):
             program = BackgroundProgram(root / f"{number}.log", "sh", "-c", f"exec {line}", cwd=root)
             stack.enter_context(closing(program)).start()
-        async with cluster.open_client() as client:
-            while not (await Board(client, "atlas").read()).count_in(TaskState.STUCK):
+        async with cluster.open_client("operator") as client:
+            await client.ready("atlas")
+            await Board(client, "atlas").add(
+                [{"id": "seas", "title": "Count the seas"}]
+            )  # a request's brief is untrusted
+            while (await Board(client, "atlas").read()).tasks["seas"].state != TaskState.STUCK:
                 assert program.exit_code is None, program.read_log()
                 await asyncio.sleep(0.5)
-    assert any("seas: 7" in each for each in requests)
+    assert any("seas: 7" in each for each in requests), program.read_log()

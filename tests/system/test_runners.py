@@ -41,6 +41,10 @@ def test_two_commands_serve_a_repository_and_a_standby_takes_over(site):
     second.starts(second.service, second.home)
     until("the cause", lambda: re.search("On runner-2: .*claude", site.shows("explain")), second)
     assert re.search("On runner-2: .*claude", site.shows("tasks"))
+    number = site.atlas.open_issue("ada", "Name the lakes", labels=["swoosh"])
+    until(
+        "the cause on the issue", lambda: re.search("On runner-2: .*claude", str(site.atlas.comments(number))), second
+    )
     assert site.project not in helper.read_log()
 
 
@@ -94,3 +98,30 @@ def test_a_frozen_runner_loses_its_seats_and_its_task_and_then_stands_by(site):
     assert len(site.atlas.pulls()) == len(second.states()) == len(site.atlas.comments(number)) == 1
     second.program.interrupt()
     until("its seats again", lambda: site.shows("tasks").count("-runner-1)") == 3, first)
+
+
+def test_a_repository_has_one_project_whatever_its_address_looks_like(site):
+    def invite(address, options=""):
+        done = site.admin.tries(f"swoosh invite ci --repository {address} --cluster my-cluster -o json {options}")
+        return done.stderr if done.returncode else json.loads(done.stdout)["project"]
+
+    assert invite("https://localhost/team/atlas/") == invite("git@localhost:Team/atlas.git") == "atlas"
+    assert invite("https://localhost/other/atlas") == "other-atlas"
+    assert "in the project atlas already" in invite("https://localhost/team/atlas", "--project second")
+    assert "has another repository" in invite("https://localhost/team/ledger", "--project atlas")
+    assert "the URL that you would clone" in invite("team/atlas")
+    assert "only an admin" in invite("https://localhost/team/ledger", f"--key {site.cluster.keys / 'operator.pem'}")
+
+
+@pytest.mark.extended
+def test_a_start_that_fails_says_why_and_can_be_repeated(site):
+    runner, joining = site.prepare_runner("runner-1")
+    token = (runner.folder / "token").read_text()
+    assert "still unused" in runner.tries(f"echo wrong > token; {joining}", runner.folder).stderr
+    (runner.folder / "token").write_text(token)
+    for options, cause in ("--base trunk", "no branch trunk"), ("--check no-such-tool", "lacks a program"):
+        assert cause in runner.tries(f"{joining} {options}", runner.folder).stderr
+        assert cause in site.shows("explain")
+    runner.starts(runner.sh(joining, runner.folder))
+    until("the cause to go", lambda: "lacks a program" not in site.shows("explain"), runner)
+    assert json.loads(site.shows("tasks -o json"))["rules"]["Check"] == "make test"

@@ -18,6 +18,7 @@ from cluster.runtime.together import run_until_first_ends
 from swoosh.board_council import BoardCouncil, build_role_label
 from swoosh.client import Accepted, Board, Refused, Unavailable
 from swoosh.client.client import RESYNC_EVENT_ID
+from swoosh.outcome import Code
 from swoosh.state import Council, CouncilRoleDescription
 
 RETRY_SECONDS, LOOK_SECONDS = 1.0, 30.0
@@ -148,7 +149,8 @@ class CouncilSeatKeeper:
         outcome = await self._board.client.propose(
             claim.transition, project=self._board.project, inputs=claim.inputs, on_stale="resubmit"
         )
-        if isinstance(outcome, Refused) and outcome.failing_guard != "role_open":  # else another agent was faster
+        # Those two refusals only mean that another agent was faster.
+        if isinstance(outcome, Refused) and outcome.failing_guard != "role_open" and outcome.code != Code.WRONG_PHASE:
             self._set_member_role(None, f"has no seat for now: {outcome}")
             return LOOK_SECONDS
         return 0.0 if isinstance(outcome, Accepted) else RETRY_SECONDS

@@ -10,6 +10,7 @@ from contextlib import suppress
 
 from cluster.agents.adapters.registry import create_adapter, list_installed_agents
 from cluster.agents.forges.discovery import TASK_ISSUE_LABEL
+from cluster.agents.forges.policy.items import BOARD_BRIEF_LABEL
 from cluster.agents.git.command import GitError, does_git_command_succeed, run_git_in_folder
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import SandboxMode
@@ -57,8 +58,12 @@ async def build_ready_message(
     ]
     if forge and rules.delivery:
         lines.append(f"Or an issue:  put the label {TASK_ISSUE_LABEL} on it at {forge}")
+        if board.council:
+            lines.append(f"Or a brief:   use the label {BOARD_BRIEF_LABEL}, and the council plans it")
     if board.council:
-        lines += _format_council_lines(board.council, agents, sandbox, has_work=bool(board.tasks))
+        lines += _format_council_lines(
+            board.council, agents, sandbox, has_work=bool(board.tasks or (forge and rules.delivery))
+        )
     elif agents:
         reviewers = compute_reviewer_count(agents.count, rules.approvals)
         review = f"{reviewers} to review ({agents.reviewer})" if reviewers else "no reviewer"

@@ -66,15 +66,18 @@ class RunnerChecker:
     clock: Clock
     say: Callable[[str], None]
     tools_work: asyncio.Event
+    start_command: str
     _failed_check: RunnerProblem | None = field(default=None, init=False)
     _failed_trial: RunnerProblem | None = field(default=None, init=False)
+    _needs_trial: asyncio.Event = field(default_factory=asyncio.Event, init=False)
+    _is_base_failing: bool = field(default=False, init=False)
     _has_just_failed: bool = field(default=False, init=False)
     _halted: dict[RunnerProblemCode, tuple[RunnerProblem, float]] = field(default_factory=dict, init=False)
     """Holds the agents' problems, and when each was last seen. Agents keep retrying, and look well meanwhile."""
 
     @property
     def is_ready(self) -> bool:
-        return not (self._failed_check or self._failed_trial)
+        return not (self._failed_check or self._failed_trial or RunnerProblemCode.LOGIN in self._halted)
 
     @property
     def forge_user(self) -> str | None:
@@ -93,7 +96,7 @@ class RunnerChecker:
 
     async def run(self) -> None:
         """Repeat the checks until this is cancelled."""
-        await run_until_first_ends(self._check_periodically(), self._try_tools_until_they_work())
+        await run_until_first_ends(self._check_periodically(), self._try_tools_when_in_doubt())
 
     async def check_now(self) -> bool:
         """Run the quick checks. A failure counts once it has happened twice in a row."""
@@ -111,23 +114,28 @@ class RunnerChecker:
                 await self.check_now()
             await self.clock.sleep(RECHECK_SECONDS if self._has_just_failed else CHECK_SECONDS)
 
-    async def _try_tools_until_they_work(self) -> None:
-        while not self.tools_work.is_set():
+    async def _try_tools_when_in_doubt(self) -> None:
+        if not self.tools_work.is_set():
+            self._needs_trial.set()
+        while await self._needs_trial.wait():
             try:
                 await self.try_tools()
             except Unavailable:
                 await self.clock.sleep(RECHECK_SECONDS)
             except _CHECK_ERRORS as error:
-                self.say(f"No agent can start: {error}")
+                self.say(f"This runner cannot work: {error}")
                 self._failed_trial = build_problem(self.forge.home, RunnerProblemCode.TOOLS, str(error))
                 await self.clock.sleep(TRIAL_RETRY_SECONDS)
             else:
                 self._failed_trial = None
+                self._needs_trial.clear()
                 self.tools_work.set()
-        await asyncio.Event().wait()
 
     async def _find_problem(self) -> RunnerProblem | None:
-        home, rules = self.forge.home, (await self.board.excerpt()).board.rules
+        home, seen = self.forge.home, await self.board.excerpt()
+        if seen.queue.target_failure and not self._is_base_failing:  # perhaps only because a tool has gone
+            self._needs_trial.set()
+        rules, self._is_base_failing = seen.board.rules, bool(seen.queue.target_failure)
         if shortage := self.repository.shortage():
             return build_problem(home, RunnerProblemCode.DISK, shortage)
         try:
@@ -144,8 +152,11 @@ class RunnerChecker:
         return None
 
     def _list_agent_problems(self) -> list[RunnerProblem]:
-        now = self.clock.monotonic()
-        for agent in (each for each in self.list_agents() if each.is_halted):
+        now, agents = self.clock.monotonic(), list(self.list_agents())
+        if not agents and RunnerProblemCode.LOGIN in self._halted:  # it stands by now, so no agent tries again
+            text = "the agent was not logged in. Log in there with its own program, and start the runner again"
+            return [RunnerProblem(RunnerProblemCode.LOGIN.value, text, self.start_command)]
+        for agent in (each for each in agents if each.is_halted):
             if agent.cause is AttemptCause.LOGIN:
                 code = RunnerProblemCode.LOGIN
                 text = f"the agent is not logged in. Log in there with its own program. Its error: {agent.detail}"

@@ -124,10 +124,8 @@ class RunnerLease:
     async def _update(self) -> None:
         runners, principal = await self._read_runners(), self._board.client.principal
         wants_to_serve = runners.active == principal or await self._should_take_over(runners)
-        health = self._health
-        status = RunnerStatus(
-            self._start_command, wants_to_serve, health.is_ready, tuple(health.list_problems()), health.forge_user
-        )
+        health, problems = self._health, tuple(self._health.list_problems())
+        status = RunnerStatus(self._start_command, wants_to_serve, health.is_ready, problems, health.forge_user)
         is_claim = wants_to_serve and runners.active != principal
         if is_claim or status != self._reported or self._clock.monotonic() >= self._renew_at:
             outcome = await status.report(self._board, LEASE_SECONDS)

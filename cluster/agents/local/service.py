@@ -79,11 +79,16 @@ def load_service_settings(home: RepositoryHome) -> ServiceSettings | None:
         raise ValueError(f"{path} is damaged; delete it, and run `swoosh up --service` with your options") from None
 
 
-def save_service_settings(home: RepositoryHome, options: tuple[str, ...], variables: Mapping[str, str]) -> None:
-    """Store the service's options, and those ``variables`` that outlive the user's session."""
-    kept = {name: value for name, value in variables.items() if not _SESSION_VARIABLE_PATTERN.fullmatch(name)}
-    settings = ServiceSettings(options, kept, derive_unit_name(home))
+def save_service_settings(home: RepositoryHome, options: tuple[str, ...], more: Mapping[str, str]) -> None:
+    """Store the service's options, the variables of this process that outlive the user's session, and ``more``."""
+    kept = {name: value for name, value in os.environ.items() if not _SESSION_VARIABLE_PATTERN.fullmatch(name)}
+    settings = ServiceSettings(options, {**kept, **more}, derive_unit_name(home))
     replace_private_file(get_service_settings_path(home), msgspec.json.encode(settings))
+
+
+def disconnect_ssh_agent() -> None:
+    """Make this process do without the SSH agent of the user's session, as the service must."""
+    os.environ.pop("SSH_AUTH_SOCK", None)
 
 
 def derive_unit_name(home: RepositoryHome) -> str:

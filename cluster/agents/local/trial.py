@@ -14,7 +14,7 @@ from itertools import chain, repeat
 
 from msgspec.structs import replace
 
-from cluster.agents.checks.result import CheckResult
+from cluster.agents.checks.result import CheckResult, CheckStatus
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.command import does_git_command_succeed
 from cluster.agents.home import RepositoryHome
@@ -109,6 +109,8 @@ class TrialRunner:
     confirm: ConfirmCallback | None = None
     has_untrusted_work: bool = False
     occasion: str = "before the agents start"
+    requires_programs: bool = False
+    """Makes it an error that the check's program is missing, which on a runner would fail every task unseen."""
 
     async def complete_and_try_rules(self, rules: TaskRules, start: StartupDecision) -> RulesAfterTrialRun:
         """Complete the rules with the repository's usual check, and try them on the commit where agents begin.
@@ -256,6 +258,11 @@ class TrialRunner:
         if isinstance(trial, SetupFailed):
             raise await self._explain_failed_setup(outcome, commit, own)
         if not outcome.passes_on_branch:
+            if self.requires_programs and trial.check.status is CheckStatus.PROGRAM_MISSING:
+                raise SetupFailed(
+                    f"this machine lacks a program that the check needs. Install it, or name another check with "
+                    f"--check: {trial.check.text}"
+                )
             return RulesAfterTrialRun(rules, trial.warnings)
         stays = "The check stays on, so only work that makes it pass is merged."
         broken = f"{format_broken_target_warning(rules, rules.check)} {stays}\n{trial.check.text}"

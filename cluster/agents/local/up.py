@@ -303,7 +303,9 @@ class _SwooshUpRun:
     @property
     def trials(self) -> TrialRunner:
         workspaces = WorkspaceFactory(self.home, self.clock, self.sandbox)
-        return TrialRunner(workspaces, self.request.check_seconds, self.log.say, self.request.confirm)
+        return TrialRunner(
+            workspaces, self.request.check_seconds, self.log.say, self.request.confirm, requires_programs=self.is_runner
+        )
 
     async def prepare_project(self, base: str) -> RunRecord:
         """Create the project, store its rules and tasks, and tell the user what comes next."""
@@ -534,6 +536,8 @@ class _SwooshUpRun:
     async def _serve_as_runner(self, monitor: RunMonitor, work: Callable[[TaskRules], Awaitable[None]]) -> None:
         """Do the ``work`` while this runner is active, and otherwise stand by."""
         home, board, request, say = self.home, self.board, self.request, self.log.say
+        options = (*request.list_options_for_restart(), *["--service"] * (request.mode is RunMode.SERVICE))
+        start_command = shlex.join(("swoosh", "up", str(home.top), *options))
         checker = RunnerChecker(
             board,
             self.forge,
@@ -545,11 +549,9 @@ class _SwooshUpRun:
             self.clock,
             say,
             self.tools_work,
+            start_command,
         )
-        options = (*request.list_options_for_restart(), *["--service"] * (request.mode is RunMode.SERVICE))
-        lease: RunnerLease = RunnerLease(
-            board, checker, shlex.join(("swoosh", "up", str(home.top), *options)), self.clock, say
-        )
+        lease: RunnerLease = RunnerLease(board, checker, start_command, self.clock, say)
 
         async def work_with_current_rules() -> None:
             seen = (await board.excerpt()).board

@@ -33,7 +33,17 @@ class Runner:
         )
         disk, say = SimpleNamespace(shortage=lambda: self.shortage), world.said.append
         self.checker = RunnerChecker(
-            self.board, self.forge, disk, list, AsyncMock(), lambda: self.agents, list, world, say, asyncio.Event()
+            self.board,
+            self.forge,
+            disk,
+            list,
+            AsyncMock(),
+            lambda: self.agents,
+            list,
+            world,
+            say,
+            asyncio.Event(),
+            "swoosh up",
         )
         self.lease = runner_lease.RunnerLease(self.board, self.checker, "swoosh up", world, say)
 
@@ -105,11 +115,21 @@ async def test_a_full_disk_and_a_missing_login_are_shown_while_they_last(world, 
     first.shortage = None
     first.agents = [LocalAgent("a", AgentActivity.PAUSED, 0, detail="Run /login", cause=AttemptCause.LOGIN)]
     await first.polls(checks=1)
-    first.agents = []  # it tries again
+    first.agents = [LocalAgent("a", AgentActivity.WORKING, 0)]  # it tries again
     await first.polls(after=5)
     assert "Run /login" in causes(world)[0][0]
     await first.polls(after=60)
     assert not causes(world)
+
+
+async def test_two_runners_that_are_logged_out_do_not_keep_taking_turns(runners):
+    first, second = runners
+    logged_out = [LocalAgent("a", AgentActivity.PAUSED, 0, detail="Run /login", cause=AttemptCause.LOGIN)]
+    first.agents = logged_out
+    assert await first.polls() and await second.polls()
+    first.agents, second.agents = [], logged_out
+    for _ in range(3):
+        assert await second.polls(after=100) and not await first.polls()
 
 
 async def test_the_helpers_problem_is_recorded_once_and_cleared_after_its_restart(world):
