@@ -347,6 +347,10 @@ bench-memory: $(STAMP) ## Measure a leader's memory with 3,000 closed or idle pr
 bench-floods: $(STAMP) ## Measure what a flood from one caller, project or address costs the others, with and without a limit; needs HAProxy (FLOOD= ROUNDS=)
 	@$(BIN)/python -m chaos floods $(if $(FLOOD),--flood $(FLOOD)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
+.PHONY: bench-slow-parts
+bench-slow-parts: $(STAMP) ## Measure what callers notice of slow disks, links and processors, beside etcd; needs root, strace and HAProxy (CONDITION= SYSTEM= SECONDS=, OPTIONS=--help)
+	@$(BIN)/python -m chaos slow-parts $(call given,CONDITION,--condition) $(call given,SYSTEM,--system) $(call given,SECONDS,--seconds) $(OPTIONS)
+
 TRANSITIONS ?= 100000
 
 .PHONY: growth

@@ -50,6 +50,8 @@ from chaos.output import append, tell
 from chaos.power import scenario as power
 from chaos.power.disk import KINDS
 from chaos.scratch_user import become_scratch_user
+from chaos.slow_parts import scenario as slow_parts
+from chaos.slow_parts.conditions import Condition
 from chaos.soak import scenario as soak
 from chaos.soak.acts import DEFAULT_RELEASE
 from chaos.whoosh_traffic import council_scenario as whoosh_councils
@@ -225,6 +227,21 @@ def _parser() -> argparse.ArgumentParser:
     option = add("failover", lambda o, d: failover.conduct(o.fault, o.times, d), "what do callers notice?")
     option("--fault", choices=failover.FAULTS, default="kill")
     option("--times", type=at_least_one, default=10)
+    option = add(
+        "slow-parts",
+        lambda o, d: slow_parts.conduct(o.condition, [*map(slow_parts.System, o.system)], o.seconds, d),
+        "what do callers notice of slow disks, links and processors?",
+    )
+    option("--condition", nargs="+", default=slow_parts.CONDITIONS, help=Condition.__doc__)
+    option(
+        "--system",
+        choices=[*map(str, slow_parts.System)],
+        nargs="+",
+        default=["swoosh", "etcd"],
+        help="haproxy is SWOOSH behind HAProxy",
+    )
+    option("--seconds", type=positive, default=30.0, help="how long each condition lasts")
+    option("--keep", action="store_true", help="keep the directory with logs and stores")
     option = add(
         "network-faults",
         lambda o, d: network_faults.conduct(o.fault, network_faults.Settings(o.times, o.seconds, o.direct), d),

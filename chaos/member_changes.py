@@ -52,12 +52,14 @@ class Result(msgspec.Struct, frozen=True):
         return RunVerdict.VIOLATED if self.violations or max(self.pauses) > PAUSE_SECONDS_MAX else RunVerdict.HELD
 
 
-async def change(cluster: LiveCluster, wanted: Mapping[str, str]) -> str:
+async def change(cluster: LiveCluster, wanted: Mapping[str, str], seconds: int = 50) -> str:
     """Change to these members, {name: base URL}, as the manual says. Returns what the command has said."""
     new = [name for name in wanted if name not in cluster.nodes]
     words = [f"{name}={url.removeprefix('http://')}" if name in new else name for name, url in wanted.items()]
     command = asyncio.create_task(
-        asyncio.to_thread(cluster.swoosh, "member", "change", cluster.directory, *words, "--wait", 50)
+        asyncio.to_thread(
+            cluster.swoosh, "member", "change", cluster.directory, *words, "--wait", seconds, timeout=seconds + 60
+        )
     )
     for name in new:
         cluster.register_node(name, wanted[name])

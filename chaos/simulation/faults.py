@@ -17,8 +17,9 @@ from chaos.simulation.cluster_state import are_ready, leader_of
 from chaos.simulation.context import Context
 from chaos.simulation.node import SNAPSHOT_SECONDS, NodeHost, NodeProcess
 from chaos.simulation.outside_systems import OutsideSystems
-from chaos.simulation.plan import Step
+from chaos.simulation.plan import SlowSpell, Step
 from chaos.simulation.process import CURRENT, ProcessEnded
+from chaos.simulation.slow_spell import SlowMachines
 from chaos.workload.solo import next_build, the_chart
 from cluster.raft.driver import NoQuorum, NotLeader
 from cluster.runtime import exits
@@ -44,6 +45,7 @@ class Faults:
         self._replaced: list[NodeHost] = []
         """Hosts with a new store that the others may not rely on yet."""
         self._calm_until = 0.0
+        self._slow_spells: list[SlowMachines] = []
 
     def perform(self, step: Step) -> bool:
         """Do what a step says; False if it is not a fault."""
@@ -65,6 +67,8 @@ class Faults:
         """End every fault, also those still to come, and start every node."""
         for due in self._due:
             due.cancel()
+        for spell in self._slow_spells:
+            spell.end()
         exits.disarm_failpoints()
         self._network.heal()
         self._systems.mend()
@@ -165,6 +169,9 @@ class Faults:
         source, _, target = lane.partition(">")
         self._network.slow_down(source, target, step.with_["late"])
         self._later(step.seconds, lambda: self._network.slow_down(source, target, 0.0))
+
+    def _do_slow_spell(self, _: str, step: Step) -> None:
+        self._slow_spells.append(SlowMachines(SlowSpell(**step.with_), self._hosts.values(), self._network, self._loop))
 
     def _do_clock(self, name: str, step: Step) -> None:
         """Set the clocks of a minority wrong. If half of them were off, no node could know the time, and stamps would

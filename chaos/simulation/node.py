@@ -25,8 +25,8 @@ from cluster.node.node import Node
 from cluster.node.parts import NodeDependencies, NodeIntervals
 from cluster.raft import install
 from cluster.raft.journal import Journal, decode_journal_meta
-from cluster.raft.replica import RaftTiming
 from cluster.raft.retention import LogRetentionLimits
+from cluster.raft.timeouts import RaftTiming
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import SeededEntropy

@@ -57,6 +57,14 @@ class Step(msgspec.Struct, frozen=True, omit_defaults=True):
     with_: dict[str, Any] = msgspec.field(default_factory=dict, name="with")
 
 
+class SlowSpell(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Lasting slowness of all nodes: the seconds of a sync, of a round trip, and of each wait for a processor."""
+
+    sync: float = 0.0
+    round_trip: float = 0.0
+    processor_wait: float = 0.0
+
+
 class Plan(msgspec.Struct, frozen=True, omit_defaults=True):
     """One run. Node names follow from their number."""
 
@@ -83,6 +91,8 @@ class Plan(msgspec.Struct, frozen=True, omit_defaults=True):
     auto_rejoin: bool = True
     """The cluster's setting. Without it, only an admin accepts a new store."""
     wall_offsets_us: tuple[int, ...] = ()
+    slow_spell: SlowSpell | None = None
+    """If there is one, the cluster must make progress in it, once it has recovered from the faults."""
     steps: tuple[Step, ...] = ()
 
     @property
@@ -373,6 +383,10 @@ def make(seed: int, nodes: int = 3) -> Plan:
         plan = msgspec.structs.replace(plan, max_skew_ms=chance.choice([SKEW_MS, 10_000]))
     if chance.random() < 0.6:
         _erasures(draft)
+    if chance.random() < 0.25:
+        spell = SlowSpell(*(round(draft.between(0, most), 3) * (chance.random() < 0.6) for most in (1.3, 0.6, 0.15)))
+        draft.add("slow_spell", at=draft.between(0.0, SECONDS / 2), **msgspec.structs.asdict(spell))
+        plan = msgspec.structs.replace(plan, slow_spell=spell)
     return msgspec.structs.replace(plan, steps=tuple(sorted(draft.steps, key=lambda step: step.at)))
 
 

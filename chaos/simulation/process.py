@@ -18,6 +18,7 @@ from chaos.simulation.network import Endpoint, Message, Network
 from chaos.simulation.virtual_time import NodeClock, VirtualLoop
 from cluster.raft.driver import Raft
 from cluster.raft.interfaces import MessageReceiver, OutboundFilter, PeerLinkStatus
+from cluster.raft.timeouts import AdaptiveTimeouts
 from cluster.raft.wire import PeerHello
 from cluster.runtime.exits import ExitCode
 from cluster.storage.syncer import MemorySyncer
@@ -85,6 +86,7 @@ class Process(Endpoint):
         self.kill_in: int | None = None
         """End at the so-many-th write or send from now."""
         self.alive, self.frozen = True, False
+        self._is_waiting_for_processor = False
         self.heard: dict[str, float] = {}
         # In order, which sets of objects are not: a run has to repeat itself.
         self.tasks: dict[asyncio.Task[Any], None] = {}
@@ -151,6 +153,18 @@ class Process(Endpoint):
             for arrive in waiting:
                 arrive()
 
+    def wait_for_processor(self, seconds: float) -> None:
+        """Run nothing for a moment, unless the process is frozen anyway."""
+        if not self.frozen:
+            self._is_waiting_for_processor = True
+            self.freeze()
+            self.loop.call_later(seconds, self._get_processor)
+
+    def _get_processor(self) -> None:
+        if self._is_waiting_for_processor:
+            self._is_waiting_for_processor = False
+            self.thaw()
+
     def run_when_awake(self, callback: Callable[[], Any]) -> None:
         """`run`, but only after `thaw` if the process is frozen."""
         if self.frozen:
@@ -162,6 +176,8 @@ class Process(Endpoint):
 
     def greet(self, peer: Endpoint) -> str | None:
         assert isinstance(peer, Process)
+        self._get_processor()  # a simulated handshake takes no time, so both ends must run at once
+        peer._get_processor()
         if not (self.transport.started and peer.transport.started) or self.frozen:
             return "not ready"
         if peer.name not in self.transport.peer_ids or self.name not in peer.transport.peer_ids:
@@ -193,6 +209,7 @@ class PeerLinks(Transport):
 
     receiver: MessageReceiver
     guard: OutboundFilter
+    timeouts: AdaptiveTimeouts
 
     def __init__(self, process: Process) -> None:
         super().__init__(None, None, [])

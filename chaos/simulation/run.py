@@ -12,6 +12,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import partial
+from itertools import cycle
 from typing import Any
 
 import msgspec
@@ -35,9 +36,10 @@ from chaos.simulation.faults import Faults
 from chaos.simulation.log import Log
 from chaos.simulation.node import NodeHost
 from chaos.simulation.outside_systems import OutsideSystems
-from chaos.simulation.plan import Http, Plan, Step
+from chaos.simulation.plan import Http, Plan, SlowSpell, Step
 from chaos.simulation.process import ProcessEnded, owned_task, restart_current, stop_current
 from chaos.simulation.retention.old_requests import REFUSED_AS_OLD
+from chaos.simulation.slow_spell import SlowMachines
 from chaos.simulation.virtual_time import VirtualLoop
 from cluster.chaos.checker.history import count_outcomes
 from cluster.raft import pysyncobj_internals
@@ -51,6 +53,8 @@ RECOVERY_SECONDS = 30.0
 that failed stays open for thirty seconds."""
 SYNC_SECONDS = 0.04
 """How long a sync takes while leadership is handed over."""
+SLOW_SETTLING_SECONDS, SLOW_STEP_SECONDS, SLOW_STEPS, SLOW_FAILOVER_SECONDS = 10.0, 8.0, 4, 15.0
+"""In a slow spell: the time in which the leader may still change, the longest pause, and the longest failover."""
 CHECK_SECONDS = 0.05
 """The run looks for violations so often."""
 
@@ -171,6 +175,8 @@ class Simulation:
         self._until(lambda: is_license_seen_to(hosts), patience, "no license was asked for")
         if len(hosts) > 1:
             self._move_leadership()
+        if spell := self._context.plan.slow_spell:
+            self._require_progress(spell, hosts)
         self._until(lambda: are_licensed(hosts), 2 * RECOVERY_SECONDS, "no license")
         self._until(lambda: are_effects_done(hosts), 2 * RECOVERY_SECONDS, "an effect in flight")
         self._until(lambda: are_records_delivered(hosts, self._systems), 2 * RECOVERY_SECONDS, "undelivered records")
@@ -192,6 +198,38 @@ class Simulation:
         self._until(lambda: leader_of(hosts) not in (None, leader), PROMPT_SECONDS, "leadership was not handed over")
         for host in hosts:
             host.sync_seconds = lambda: 0.0
+
+    def _require_progress(self, spell: SlowSpell, hosts: list[NodeHost]) -> None:
+        """Raise Violation unless slow nodes stay ready, keep their leader, accept steps, and replace a dead leader."""
+        self._until(lambda: are_licensed(hosts) and are_ready(hosts), 2 * RECOVERY_SECONDS, "no license")
+        slow = SlowMachines(spell, hosts, self._context.network, self._loop)
+        settled_at = self._loop.time() + SLOW_SETTLING_SECONDS
+        while self._loop.time() < settled_at:
+            self._require_step(SLOW_SETTLING_SECONDS)
+        leaderships = self._checks.leaderships
+        for _ in range(SLOW_STEPS):
+            self._require_step(SLOW_STEP_SECONDS)
+            self._until(lambda: are_ready(hosts) and self._checks.leaderships == leaderships, 0, "no calm when slow")
+        if len(hosts) > 1 and (leader := leader_of(hosts)):
+            leader.host.switch_off()
+            self._until(lambda: leader_of(hosts) is not None, SLOW_FAILOVER_SECONDS, "no new leader when slow")
+            self._require_step(SLOW_FAILOVER_SECONDS)
+            leader.host.switch_on()
+            self._until(lambda: are_ready(hosts), RECOVERY_SECONDS, "not ready when slow")
+        slow.end()
+        self._until(lambda: not self._clients.open, RECOVERY_SECONDS, "a call never ended")
+
+    def _require_step(self, seconds: float) -> None:
+        """Let callers propose until a step is acknowledged. Raises Violation after so many seconds."""
+        before, numbers = self._checks.acknowledged, cycle(range(plans.PROJECTS))
+
+        def propose_and_wait() -> bool:
+            number = next(numbers)
+            self._loop.call_soon(self._perform, Step(0.0, "move", f"c{number}", with_={"project": f"p{number}"}))
+            self._pass(1.0)
+            return self._checks.acknowledged > before
+
+        self._until(propose_and_wait, seconds, "nothing is accepted when slow")
 
     def _accepts(self, client: str, project: str) -> bool:
         """Have a client propose something on a project: was anything accepted since?"""

@@ -52,6 +52,11 @@ WHOOSH's routes.
 
 Each warning is paired with the value of `readers` in a node's health report that triggers it.
 """
+_SLOW_PART_WARNINGS = {
+    "disk": "The disk of {} is slow: a sync takes {} ms. Check its load, and the limits of its volume.",
+    "link": "The link between {} is slow: messages take {} ms. Check its latency and bandwidth.",
+    "processor": "The processor of {} is slow: the node waits {} ms for each turn. Check its load and CPU limit.",
+}
 
 HealthReport = dict[str, Any]
 """Holds one node's response to ``GET /health``."""
@@ -169,6 +174,7 @@ class ClusterHealthSurvey:
         yield from self.describe_bootstrap_differences()
         yield from self.describe_member_changes()
         yield from self.describe_setting_differences()
+        yield from self.describe_slow_parts()
         yield from iter_backup_failure(self.reports.values())
         yield from iter_limit_warnings(self.reports.values())
         if self._has_outdated_active_chart():
@@ -200,6 +206,16 @@ class ClusterHealthSurvey:
                 f"The stores of {sides} come from different bootstraps, and never link. "
                 "Mount the disks that belong together; `swoosh verify` shows what each holds."
             )
+
+    def describe_slow_parts(self) -> Iterator[str]:
+        """Name each slow disk, link and processor. Both ends may report a link, and it is named once."""
+        slowest: dict[tuple[str, str], float] = {}
+        for node, report in self.reports.items():
+            for each in report.get("slow", ()):
+                key = (each["part"], " and ".join(sorted({node, each.get("peer", node)})))
+                slowest[key] = max(each["seconds"], slowest.get(key, 0.0))
+        for (part, nodes), seconds in sorted(slowest.items()):
+            yield _SLOW_PART_WARNINGS[part].format(nodes, round(seconds * 1000))
 
     def describe_member_changes(self) -> Iterator[str]:
         """Describe a membership change in progress, and any former members that are still among the endpoints."""

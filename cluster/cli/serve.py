@@ -47,7 +47,7 @@ from cluster.raft.install import finish_snapshot_install
 from cluster.raft.journal import Journal
 from cluster.raft.transport import PeerTransport
 from cluster.runtime import exits
-from cluster.runtime.clock import Clock
+from cluster.runtime.clock import Clock, read_cpu_seconds
 from cluster.runtime.exits import RUNBOOK_LINK, ExitCode
 from cluster.runtime.file_watch import FileWatch
 from cluster.runtime.paths import exists, is_dir
@@ -280,6 +280,7 @@ async def run_node(
             peers=peers,
             send=sockets.send,
             free_bytes=partial(measure_free_bytes, settings.data_dir),
+            read_cpu_seconds=read_cpu_seconds,
             measure_disk=partial(
                 disk_usage.measure_disk_usage,
                 kv,

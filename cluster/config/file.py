@@ -25,8 +25,8 @@ from cluster.providers.mcp import McpSettings
 from cluster.providers.slurp import SlurpSettings
 from cluster.providers.system import is_http_url
 from cluster.providers.whoosh_settings import WhooshConfigTable
-from cluster.raft.replica import RaftTiming
 from cluster.raft.retention import DEFAULT_LOG_LIMITS
+from cluster.raft.timeouts import RaftTiming
 from cluster.runtime.section import ConfigSection, Live, NonNegativeInt, PositiveInt
 from cluster.storage.history import DAY_US, DEFAULT_HISTORY_LIMITS
 

@@ -20,8 +20,8 @@ from cluster.config.values import Address, Misconfigured, parse_address
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.system import OutsideSystemSettings
 from cluster.providers.whoosh_settings import WhooshSettings
-from cluster.raft.replica import RaftTiming
 from cluster.raft.retention import LogRetentionLimits
+from cluster.raft.timeouts import RaftTiming
 from cluster.runtime.clock import Clock
 from cluster.runtime.section import resolve_file_references
 from cluster.security import certificates

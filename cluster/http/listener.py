@@ -69,7 +69,9 @@ class HttpListener:
         node = app.get(NODE_APP_KEY)  # there is none while the disk is empty
         self._fast_path = FastPath(app) if node else None
         self._admission = RequestStartScheduler(
-            clock, node.submitter.set_unread_request_count if node else lambda _count: None
+            clock,
+            node.submitter.set_unread_request_count if node else lambda _count: None,
+            node.submitter.starvation_limit if node else None,
         )
 
     async def start(self, host: str, port: int, certificate: CallerCertificateReloader | None = None) -> None:

@@ -189,7 +189,9 @@ class MemberReportCollector:
         try:
             return [
                 await run_with_timeout(
-                    self._node.clock, PEER_TIMEOUT_SECONDS, call.send_to_peer(self._peers, peer, question)
+                    self._node.clock,
+                    self._node.raft.timeouts.stretch(PEER_TIMEOUT_SECONDS),
+                    call.send_to_peer(self._peers, peer, question),
                 )
             ], ""
         except TimeoutError:

@@ -14,13 +14,20 @@ from __future__ import annotations
 import heapq
 import re
 from collections.abc import Callable
+from functools import partial
 from itertools import count
 
 from cluster.proposals.ranks import RoundRobinRanker
+from cluster.proposals.starvation_limit import StarvationLimit
 from cluster.runtime.clock import Clock
 from swoosh import limits
 
 TIME_SLICE_SECONDS = 0.003
+STARVED_TIME_SLICE_SECONDS = 0.25
+"""A node that is short of processor time needs this long for as much work. Requests would otherwise expire unread."""
+STARVED_ITERATIONS_BETWEEN_SLICES = 12
+"""Requests of peers take several iterations of the loop, and must not wait for such a long slice in each."""
+_PROBE_PREFIXES = (b"GET /health/live ", b"GET /health/ready ", b"GET /leader ")
 _SIGNER_PATTERN = re.compile(rb'"signer": ?"([\x21\x23-\x5b\x5d-\x7e]{1,%d})"' % limits.SIGNER_CHARS_MAX)
 
 
@@ -36,12 +43,13 @@ def extract_claimed_caller(request: bytes, address: str) -> str:
 class RequestStartScheduler:
     """Queues the requests of one listener and starts them in time slices.
 
-    ``on_writes`` receives the number of waiting POST requests.
+    ``on_writes`` receives the number of waiting POST requests, and ``limit`` how long they wait.
     """
 
-    def __init__(self, clock: Clock, on_writes: Callable[[int], None]) -> None:
+    def __init__(self, clock: Clock, on_writes: Callable[[int], None], limit: StarvationLimit | None = None) -> None:
+        self._limit = limit or StarvationLimit(clock, lambda: False)
         self._clock, self._on_writes, self._writes = clock, on_writes, 0
-        self._waiting: list[tuple[int, int, str, bool, Callable[[], None]]] = []
+        self._waiting: list[tuple[int, int, str, bool, float, Callable[[], None]]] = []
         """A heap, by rank and then by arrival."""
         self._ranks, self._numbers = RoundRobinRanker(), count()
         self._slice_ends: float | None = None
@@ -53,10 +61,20 @@ class RequestStartScheduler:
         """
         if self._slice_ends is None:
             self._begin_time_slice()
+        elif request.startswith(_PROBE_PREFIXES) and self._limit.is_starved():
+            pass  # its sender would take this node for dead, and repeat its requests elsewhere
         elif self._waiting or self._clock.monotonic() >= self._slice_ends:
             caller, is_write = extract_claimed_caller(request, address), request.startswith(b"POST ")
             heapq.heappush(
-                self._waiting, (self._ranks.add_waiting_item(caller), next(self._numbers), caller, is_write, start)
+                self._waiting,
+                (
+                    self._ranks.add_waiting_item(caller),
+                    next(self._numbers),
+                    caller,
+                    is_write,
+                    self._clock.monotonic(),
+                    start,
+                ),
             )
             if is_write:
                 self._update_waiting_write_count(1)
@@ -68,21 +86,29 @@ class RequestStartScheduler:
         self._on_writes(self._writes)
 
     def _begin_time_slice(self) -> float:
-        self._clock.call_later(0, self._start_waiting_requests)  # in the next iteration of the loop
-        self._slice_ends = self._clock.monotonic() + TIME_SLICE_SECONDS
+        is_starved = self._limit.is_starved()
+        self._schedule_next_slice(STARVED_ITERATIONS_BETWEEN_SLICES if is_starved else 1)
+        self._slice_ends = self._clock.monotonic() + (STARVED_TIME_SLICE_SECONDS if is_starved else TIME_SLICE_SECONDS)
         return self._slice_ends
+
+    def _schedule_next_slice(self, iterations: int) -> None:
+        is_next = iterations == 1
+        self._clock.call_later(
+            0, self._start_waiting_requests if is_next else partial(self._schedule_next_slice, iterations - 1)
+        )
 
     def _start_waiting_requests(self) -> None:
         if not self._waiting:
-            self._slice_ends = None
+            self._slice_ends, self._limit.unread_seconds = None, 0.0
             return
         ends = self._begin_time_slice()
         while self._waiting:
-            rank, _, caller, is_write, start = heapq.heappop(self._waiting)
+            rank, _, caller, is_write, since, start = heapq.heappop(self._waiting)
             self._ranks.record_served_rank(rank)
             self._ranks.remove_waiting_item(caller)
             if is_write:
                 self._update_waiting_write_count(-1)
+            self._limit.unread_seconds = self._clock.monotonic() - since
             start()
             if self._clock.monotonic() >= ends:
                 break

@@ -21,8 +21,8 @@ from aiohttp import web
 from cluster.network.opening import open_listening_port
 from cluster.security.tls import PeerNameError, PeerPortTlsContext, extract_peer_name
 
-HANDSHAKE_TIMEOUT_SECONDS = 3.0
-"""A client may hold a connection for this long before it has proved its identity."""
+HANDSHAKE_TIMEOUT_SECONDS = 10.0
+"""A client may hold a connection for this long before it has proved its identity. Starved members need seconds."""
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 

@@ -85,7 +85,8 @@ class CommittedLogFetcher:
         while True:
             if not await self._fetch_and_apply_batch():
                 await self._greetings.bell.wait_for_wakeup(
-                    self._clock, POLL_SECONDS if self._list_source_nodes() else IDLE_POLL_SECONDS
+                    self._clock,
+                    self._raft.timeouts.stretch(POLL_SECONDS) if self._list_source_nodes() else IDLE_POLL_SECONDS,
                 )
 
     def _list_source_nodes(self) -> list[str]:
@@ -111,14 +112,16 @@ class CommittedLogFetcher:
             applied = raft.applied_index
             try:
                 fetched = await run_with_idle_timeout(
-                    self._clock, FETCH_TIMEOUT_SECONDS, FETCH_ENTRIES_CALL.send_to_peer(self._peers, peer, applied)
+                    self._clock,
+                    raft.timeouts.stretch(FETCH_TIMEOUT_SECONDS),
+                    FETCH_ENTRIES_CALL.send_to_peer(self._peers, peer, applied),
                 )
             except (UnreachableError, TimeoutError):
                 fetched = FetchedEntries([], 0)
             if applied != raft.applied_index or peer not in self._list_source_nodes():
                 return True  # this node has moved on meanwhile
             if len(fetched.entries) > 1:
-                raft.apply_fetched_entries(fetched.entries)
+                await raft.apply_fetched_entries(fetched.entries)
                 return any(greetings[each].applied > raft.applied_index for each in self._list_source_nodes())
             if fetched.entries:  # the peer is not ahead of this node
                 break

@@ -32,6 +32,7 @@ from cluster.proposals.ranks import RoundRobinRanker, extract_signer_and_project
 from cluster.proposals.returning_callers import ReturningCallers
 from cluster.proposals.wait_estimate import QueueWaitEstimator
 from cluster.providers.hmmm_votes import TallyResult
+from cluster.raft.timeouts import AdaptiveTimeouts
 from cluster.runtime.clock import Clock, TimerHandle, wait_for_future_or_deadline
 from swoosh import limits
 from swoosh.entry import Item, count_proposals_and_facts, measure_item_bytes, pack_items
@@ -44,6 +45,8 @@ MESSAGE_FILL_SECONDS_MAX = 0.02
 
 A message takes more processor time than a step, and the leader has only one log entry in flight anyway.
 """
+STARVED_FILL_SECONDS_MAX = 0.4
+"""A node that is short of processor time needs this long to read as many calls."""
 RETURN_SHARE = 0.5
 """The callers of a message are waited for during this share of the time that it took (returning_callers.py)."""
 EXPECTED_SECONDS_PER_CALL = 0.008
@@ -214,9 +217,8 @@ class ForwardedCallQueue:
 class LeaderForwarder:
     """Forwards proposals, facts and votes from this node to the leader."""
 
-    def __init__(self, peers: PeerConnections, clock: Clock) -> None:
-        self._peers = peers
-        self._clock = clock
+    def __init__(self, peers: PeerConnections, clock: Clock, timeouts: AdaptiveTimeouts) -> None:
+        self._peers, self._clock, self._timeouts = peers, clock, timeouts
         self._channels: dict[str, LeaderChannel] = {}
         self._leader = ""
 
@@ -227,7 +229,7 @@ class LeaderForwarder:
         """
         if leader != self._leader:
             self._leader = leader
-            self._clock.call_later(FORMER_LEADER_WAIT_SECONDS, self._abandon_former_leaders)
+            self._clock.call_later(self._timeouts.stretch(FORMER_LEADER_WAIT_SECONDS), self._abandon_former_leaders)
 
     def _abandon_former_leaders(self) -> None:
         for member, channel in self._channels.items():
@@ -273,7 +275,7 @@ class LeaderForwarder:
 
     def _get_channel(self, leader: str) -> LeaderChannel:
         if leader not in self._channels:
-            self._channels[leader] = LeaderChannel(leader, self._peers, self._clock)
+            self._channels[leader] = LeaderChannel(leader, self._peers, self._clock, self._timeouts)
         return self._channels[leader]
 
     async def forward_vote_and_fetch_tally(
@@ -297,10 +299,9 @@ class LeaderForwarder:
 class LeaderChannel:
     """Queues the calls for one leader, and sends them to it in a limited number of concurrent messages."""
 
-    def __init__(self, leader: str, peers: PeerConnections, clock: Clock) -> None:
+    def __init__(self, leader: str, peers: PeerConnections, clock: Clock, timeouts: AdaptiveTimeouts) -> None:
         self._leader, self._given_up = leader, f"forwarding to {leader} was given up"
-        self._peers = peers
-        self._clock = clock
+        self._peers, self._clock, self._timeouts = peers, clock, timeouts
         self._ranks, self._numbers = RoundRobinRanker(), count()
         self._light = ForwardedCallQueue(SUBMIT_OR_DEFER_CALL, MESSAGES_IN_FLIGHT_MAX, MESSAGE_ITEMS_MAX)
         self._busy = ForwardedCallQueue(
@@ -408,7 +409,8 @@ class LeaderChannel:
         is_filling = bool(self._busy.waiting) and self._busy.can_send_message
         if is_filling and self._fill_timer is None:
             send_now = partial(self._send_queued_calls, may_wait=False)
-            self._fill_timer = self._clock.call_later(MESSAGE_FILL_SECONDS_MAX, send_now)
+            seconds = STARVED_FILL_SECONDS_MAX if self._timeouts.is_starved else MESSAGE_FILL_SECONDS_MAX
+            self._fill_timer = self._clock.call_later(seconds, send_now)
         elif not is_filling and self._fill_timer is not None:
             self._fill_timer.cancel()
             self._fill_timer = None
@@ -437,7 +439,9 @@ class LeaderChannel:
         )
         try:
             last = max((call.deadline for call in calls), default=0.0)
-            if await wait_for_future_or_deadline(self._clock, last + LATE_ANSWER_SECONDS, request):
+            if await wait_for_future_or_deadline(
+                self._clock, last + self._timeouts.stretch(LATE_ANSWER_SECONDS), request
+            ):
                 self._answer_or_defer_calls(live, request.result())
                 unsettled = []
                 if answered := [(call.caller, call.is_prompt) for call in live if call in self._unanswered]:

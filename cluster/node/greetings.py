@@ -145,7 +145,7 @@ class PeerGreetingExchange:
         """Greet the other nodes while members change or this node has no leader, until cancelled."""
         while True:
             self._greet_peers_if_needed()
-            await self._clock.sleep(GREET_SECONDS)
+            await self._clock.sleep(self._raft.timeouts.stretch(GREET_SECONDS))
 
     def _greet_peers_if_needed(self) -> None:
         now, members = self._clock.monotonic(), self._members
@@ -182,7 +182,9 @@ class PeerGreetingExchange:
         expected, self._applied_when_asked[peer] = self._applied_when_asked.get(peer, own.applied), own.applied
         try:
             answer = await run_with_timeout(
-                self._clock, ANSWER_SECONDS, GREETING_CALL.send_to_peer(self._peers, peer, own)
+                self._clock,
+                self._raft.timeouts.stretch(ANSWER_SECONDS),
+                GREETING_CALL.send_to_peer(self._peers, peer, own),
             )
         except IncompatiblePeerError:
             self._results[peer] = GreetingFailure("runs an older release; upgrade it")

@@ -43,10 +43,7 @@ class ServingAbility(Enum):
 
 
 class NodeHealthTracker:
-    """Tracks whether this node is ready and healthy, and the reasons if it is not.
-
-    ``election_max`` is the longest election timeout, in seconds.
-    """
+    """Tracks whether this node is ready and healthy, and the reasons if it is not."""
 
     def __init__(
         self,
@@ -56,11 +53,8 @@ class NodeHealthTracker:
         checks: PeerConnectivityChecker,
         contact: LeaderContactMonitor,
         clock: Clock,
-        *,
-        election_max: float,
     ) -> None:
         self._raft, self._disk, self._installer, self._checks, self._clock = raft, disk, installer, checks, clock
-        self._silence_max_s = 2 * election_max + HEALTH_CHECK_INTERVAL_SECONDS
         self._contact = contact
         self._majority_at = self._current_at = float("-inf")
         self._caught_up = False
@@ -93,7 +87,8 @@ class NodeHealthTracker:
                 continue
             asked_at = self._read_uptime_seconds()
             try:
-                await self._raft.reads.wait_until_caught_up(self._clock.monotonic() + CATCH_UP_TIMEOUT_SECONDS)
+                seconds = self._raft.timeouts.stretch(CATCH_UP_TIMEOUT_SECONDS)
+                await self._raft.reads.wait_until_caught_up(self._clock.monotonic() + seconds)
                 self._caught_up = True
                 self._majority_at = self._current_at = asked_at  # a leader has confirmed since then
                 self.recovery_s = self._clock.monotonic() - started_at
@@ -151,7 +146,8 @@ class NodeHealthTracker:
             reasons.append(CATCHING_UP_REASON)
         if self._disk.is_stalled:
             reasons.append(self._disk.problem or "")
-        if self._compute_seconds_without_majority() > self._silence_max_s:  # it may hear them without being heard
+        silence_max = 2 * self._raft.timeouts.election_max + HEALTH_CHECK_INTERVAL_SECONDS
+        if self._compute_seconds_without_majority() > silence_max:  # it may hear them without being heard
             reasons.append(Isolation.FROM_MAJORITY.value)
         elif (isolation := self._contact.isolation) is not None:
             reasons.append(isolation.value)

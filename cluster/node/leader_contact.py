@@ -18,6 +18,8 @@ RECHECK_SECONDS = 0.1
 """Silence counts only if it lasts this much longer. After a pause of this process, messages may still be unread."""
 SILENCE_SECONDS_MIN = PROBE_SECONDS_MAX + 0.25
 """Followers send each other only clock probes, so a shorter silence means nothing, whatever the election timeout."""
+FAR_BEHIND_ENTRIES = 16
+"""A node that lacks more entries is slower than the others, so its own slowness gains it no time."""
 
 
 class Isolation(Enum):
@@ -40,16 +42,22 @@ class FollowerProgress(Enum):
 class LeaderContactMonitor:
     """Watches for isolation and for lag. An election may take ``forward_wait`` seconds, or two election timeouts."""
 
-    def __init__(self, raft: Raft, clock: Clock, *, election_max: float, forward_wait: float) -> None:
-        self._raft, self._clock = raft, clock
-        self._silence_max = max(election_max, SILENCE_SECONDS_MIN)
-        self._leaderless_max = max(2 * self._silence_max, forward_wait)
+    def __init__(self, raft: Raft, clock: Clock, *, forward_wait: float) -> None:
+        self._raft, self._clock, self._forward_wait = raft, clock, forward_wait
         self._isolation: Isolation | None = None
         self._progress = FollowerProgress.CURRENT
         self.confirmed_at = float("-inf")
         """Says when the last successful read of `watch_progress` began, in seconds of uptime."""
         self.on_unavailable: list[Callable[[], None]] = []
         """These are called when the node finds itself cut off or behind, to answer the requests that it holds."""
+
+    @property
+    def _silence_max(self) -> float:
+        return max(self._raft.timeouts.election_max, SILENCE_SECONDS_MIN)
+
+    @property
+    def _leaderless_max(self) -> float:
+        return max(2 * self._silence_max, self._forward_wait)
 
     @property
     def isolation(self) -> Isolation | None:
@@ -99,19 +107,24 @@ class LeaderContactMonitor:
         """Keep `progress` up to date, until cancelled.
 
         The leader's commit index may itself be old when it arrives, and a busy follower is always a little behind it.
-        So a follower that is not known to be up to date tries a linearizable read.
+        So a follower that is not known to be up to date tries a linearizable read. So does a leader that is always
+        waiting for its disk, since nothing else would show how fresh its state is.
         """
         while True:
-            is_following = self._raft.is_voter and self._raft.suspended is None and self._raft.role is not Role.LEADER
+            is_serving = self._raft.is_voter and self._raft.suspended is None
             is_current = self.progress is FollowerProgress.CURRENT
-            if is_following and (not is_current or compute_staleness_seconds() > self._silence_max):
+            if is_serving and (
+                not is_current or compute_staleness_seconds() > self._raft.timeouts.space_out(SILENCE_SECONDS_MIN)
+            ):
                 await self._try_read()
             await self._clock.sleep(CHECK_SECONDS if self.progress is FollowerProgress.CURRENT else RECHECK_SECONDS)
 
     async def _try_read(self) -> None:
         """Judge the progress by one read. Recovery takes a read that is twice as fast, which prevents flapping."""
         before, had_leader, followed = self._progress, self._hears_leader(), (self._raft.term, self._raft.leader)
-        seconds = self._silence_max * (1 if before is FollowerProgress.BEHIND else 2)
+        usual = max(self._raft.timeouts.configured.election_max, SILENCE_SECONDS_MIN)
+        seconds = usual if self._raft.entries_behind_leader > FAR_BEHIND_ENTRIES else self._silence_max
+        seconds *= 1 if before is FollowerProgress.BEHIND else 2
         began = self._clock.uptime_us() / 1_000_000
         try:
             await self._raft.reads.wait_until_caught_up(self._clock.monotonic() + seconds)

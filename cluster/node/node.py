@@ -44,6 +44,7 @@ from cluster.node.refusal_log import RefusalLog
 from cluster.node.reminders import Reminders
 from cluster.node.shared_settings import JoiningSettingsComparer
 from cluster.node.signing_key import find_signing_key_problem
+from cluster.node.slow_parts import SlowPartFinder
 from cluster.node.submitter import ProposalSubmitter
 from cluster.node.unfit_leader import LeaderFitnessMonitor
 from cluster.proposals import chart_support
@@ -159,11 +160,9 @@ class Node:
         self._genesis, self._members = genesis, machine.registry.cluster.members
         self.addresses = PeerAddressBook(config) if parts.addresses is None else parts.addresses
         self.installer = create_snapshot_installer(config, (), parts.place, parts.peers, clock)
-        self.peer_checks = PeerConnectivityChecker(
-            config, parts.peers, clock, parts.entropy, self.spawn, lambda: self.disk.is_low, self.addresses.seen
-        )
-        self._forwarder = LeaderForwarder(self.peer_checks, clock)
         self.raft = self._create_raft(genesis, chart, quota, pace)
+        self._create_peer_checks()
+        self._forwarder = LeaderForwarder(self.peer_checks, clock, self.raft.timeouts)
         self.checkpoints = StateHashComparer(
             *(self.raft, machine, store, self._proposals, clock),
             every=pace.checkpoint_entries,
@@ -179,18 +178,13 @@ class Node:
             lambda: self.raft.disk_stall_seconds,
             parts.free_bytes,
             min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB,
-            stall_timeout=config.timing.election_min,
+            is_sync_overdue=lambda: self.raft.is_sync_overdue,
         )
         self.cleanup = self._create_erasure_cleanup()
         self.disk_space = DiskSpaceForecaster(clock, min_free_bytes=config.file.disk.free_min_mib * BYTES_PER_MIB)
         self.refusals = RefusalLog(store.record_refusal, clock, lambda: self.raft.disk_stall_seconds is None)
         self._create_member_change_components()
-        self.contact = LeaderContactMonitor(
-            self.raft,
-            clock,
-            election_max=config.timing.election_max,
-            forward_wait=config.file.http.forward_wait_ms / 1000,
-        )
+        self.contact = LeaderContactMonitor(self.raft, clock, forward_wait=config.file.http.forward_wait_ms / 1000)
         self.health = self._create_health_tracker(gate)
         self.reader = ReadBarrier(self.raft, self.checkpoints, self.disk, self.health)
         self.submitter, self.batch_limit = self._create_submitter(), ConcurrentBatchLimiter(clock)
@@ -233,6 +227,19 @@ class Node:
             ),
         )
 
+    def _create_peer_checks(self) -> None:
+        raft, parts = self.raft, self._parts
+        self.peer_checks = PeerConnectivityChecker(
+            *(self.config, parts.peers, self.clock, parts.entropy, self.spawn),
+            is_disk_low=lambda: self.disk.is_low,
+            seen=self.addresses.seen,
+            timeouts=raft.timeouts,
+            report_delays=lambda: self.slow_parts.build_report(),  # noqa: PLW0108 - it does not exist yet
+        )
+        self.slow_parts: SlowPartFinder = SlowPartFinder(
+            raft.timeouts.delays, lambda: raft.peer_ids, self.peer_checks.collect_reported_delays, self.clock
+        )
+
     def _create_snapshot_taker(self, chart: Chart, pace: NodeIntervals) -> SnapshotTaker:
         return SnapshotTaker(
             self.store,
@@ -269,8 +276,7 @@ class Node:
             *(raft, machine, self.installer, self.addresses, peers, clock),
             spawn=self.spawn,
             principal=lambda: self._key.principal,
-            # A member whose disk is nearly full already must not hold up the move to larger ones.
-            problem=lambda: raft.suspended or (self.disk.slow_sync_problem if raft.is_voter else self.disk.problem),
+            problem=self._find_problem_as_member,
             settings=self._joining_settings,
         )
         self.catch_up = CommittedLogFetcher(raft, machine, self.greetings, self.installer, peers, clock)
@@ -279,11 +285,13 @@ class Node:
             machine, self.greetings.get_last_greeting_result, self._collect_member_builds, skew_max_us
         )
 
+    def _find_problem_as_member(self) -> str | None:
+        """Members whose disks are slow or nearly full must not hold up the move to better ones."""
+        is_unfit = self.disk.is_stalled or (self.disk.is_low and not self.raft.is_voter)
+        return self.raft.suspended or (self.disk.problem if is_unfit else None)
+
     def _create_health_tracker(self, gate: LicenseGate) -> NodeHealthTracker:
-        election_max = self.config.timing.election_max
-        health = NodeHealthTracker(
-            self.raft, self.disk, self.installer, self.peer_checks, self.contact, self.clock, election_max=election_max
-        )
+        health = NodeHealthTracker(self.raft, self.disk, self.installer, self.peer_checks, self.contact, self.clock)
         health.is_removed = lambda: self.greetings.is_removed
         health.warnings += [
             # A wrong clock lets every license look expired.
@@ -321,7 +329,14 @@ class Node:
         """Build the parts that react to applied entries and to changes of leader."""
         raft, config, clock = self.raft, self.config, self.clock
         self._unfit = LeaderFitnessMonitor(
-            config.node_id, self.disk, gate, lambda: self.providers, self.peer_checks, clock
+            config.node_id,
+            self.disk,
+            gate,
+            lambda: self.providers,
+            self.peer_checks,
+            clock,
+            slow_parts=self.slow_parts,
+            are_other_disks_faster=lambda: raft.are_other_disks_faster,
         )
         self.leader_work = LeaderBackgroundWork(
             clock, self.spawn, raft.get_rejoining_store_ids, boots_default=not self.insecure
@@ -363,6 +378,7 @@ class Node:
             self._evict_unused_projects_regularly(),
             self.greetings.run(),
             self.peer_checks.run(self.raft.get_peer_hello_messages),
+            self.slow_parts.measure_processor(self._parts.read_cpu_seconds),
             self.catch_up.run(),
             self.installer.run(lambda: self.raft.applied_index),
             self.scrubber.run(),
@@ -443,7 +459,7 @@ class Node:
         if not self.raft.is_voter:
             return
         led = self.raft.role is Role.LEADER
-        deadline = self.clock.monotonic() + 2 * self.config.timing.election_max
+        deadline = self.clock.monotonic() + 2 * self.raft.timeouts.election_max
         if await self.raft.transfer_leadership(None) or not led:
             while self.raft.leader in (None, self.config.node_id) and self.clock.monotonic() < deadline:
                 await self.submitter.wait_for_leader_change(deadline)
@@ -488,7 +504,8 @@ class Node:
             self._run_periodic_checks()
         except Exception as error:
             exits.exit_on_unhandled_error("the node's periodic check raised an unexpected exception", error)
-        self._check_timer = self.clock.call_later(HEALTH_CHECK_INTERVAL_SECONDS, self._run_checks_and_reschedule)
+        seconds = self.raft.timeouts.space_out(HEALTH_CHECK_INTERVAL_SECONDS)
+        self._check_timer = self.clock.call_later(seconds, self._run_checks_and_reschedule)
 
     def _run_periodic_checks(self) -> None:
         """Check the checkpoints, the disk, the leader's fitness and the node's health. This runs twice a second."""

@@ -49,6 +49,7 @@ class NodeDependencies:
     - ``peers``: Carries requests to other members (cluster/network/peer_calls.py).
     - ``send``: Sends a request to an outside system.
     - ``free_bytes``: Returns how many bytes may still be written to the store's disk.
+    - ``read_cpu_seconds``: Returns the processor time that this process has used.
     - ``measure_disk``: Measures what occupies the disk. It is None if the node has no real disk.
     - ``check_snapshot``: Examines each new snapshot. None skips the examination.
     - ``history``: Holds the old log entries from which earlier states are reconstructed. It is None if this node keeps
@@ -72,6 +73,7 @@ class NodeDependencies:
     peers: PeerConnections
     send: CallSender
     free_bytes: Callable[[], int]
+    read_cpu_seconds: Callable[[], float] = lambda: 0.0
     measure_disk: Callable[[], Awaitable[DiskUsage]] | None = None
     check_snapshot: SnapshotCheck | None = None
     history: History | None = None

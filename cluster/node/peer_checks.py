@@ -30,6 +30,8 @@ from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConn
 from cluster.network.seen_addresses import SeenAddress, SeenAddresses
 from cluster.node.fault_tolerance import MemberLink
 from cluster.node.shared_settings import DIGEST_KEY_BYTES, SettingDigests, collect_shared_settings
+from cluster.node.slow_parts import UsualDelays
+from cluster.raft.timeouts import AdaptiveTimeouts
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.randomness import Entropy
 
@@ -64,8 +66,8 @@ class PeerCheckResponse(msgspec.Struct, frozen=True):
     """Holds the response to a peer's check.
 
     It lists the members that the responding node cannot reach, and the settings in which the two nodes differ. It also
-    says whether that node's disk is nearly full, to whom it has Raft links, and where it has seen those members. Older
-    releases leave those out.
+    says whether that node's disk is nearly full, to whom it has Raft links, where it has seen those members, and how
+    slow it is. Older releases leave those out.
     """
 
     unreachable: tuple[str, ...]
@@ -73,6 +75,7 @@ class PeerCheckResponse(msgspec.Struct, frozen=True):
     is_disk_low: bool = False
     linked: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     seen: dict[str, SeenAddress] = {}
+    delays: UsualDelays | msgspec.UnsetType = msgspec.UNSET
 
 
 PEER_CHECK_CALL = PeerCall[PeerCheckRequest, PeerCheckResponse](
@@ -93,6 +96,7 @@ class _PeerStatus:
     reported_at: float = float("-inf")
     differing: tuple[str, ...] = ()
     is_disk_low: bool = False
+    delays: UsualDelays | msgspec.UnsetType = msgspec.UNSET
     linked: Collection[str] = ()
     links_asked_at: float = float("-inf")
 
@@ -113,10 +117,12 @@ class PeerConnectivityChecker:
         spawn: Callable[[Coroutine[Any, Any, None]], object],
         is_disk_low: Callable[[], bool],
         seen: SeenAddresses,
+        timeouts: AdaptiveTimeouts,
+        report_delays: Callable[[], UsualDelays | msgspec.UnsetType],
     ) -> None:
         self._is_disk_low, self._seen = is_disk_low, seen
         self._me, self._peers, self._clock, self._spawn = config.node_id, peers, clock, spawn
-        self._answer_seconds = CHECK_ELECTION_TIMEOUTS * config.timing.election_max
+        self._timeouts, self._report_delays = timeouts, report_delays
         self._key = entropy.generate_token_bytes(DIGEST_KEY_BYTES)
         self._statuses: dict[str, _PeerStatus] = {}
         self._link_changed_at: dict[str, float] = {}
@@ -140,7 +146,7 @@ class PeerConnectivityChecker:
         try:
             while True:
                 self._start_due_checks(linked())
-                await self._clock.sleep(RETRY_SECONDS)
+                await self._clock.sleep(self._timeouts.space_out(RETRY_SECONDS))
         finally:
             self._seen.on_new_ip.remove(check_at_once)
 
@@ -168,7 +174,9 @@ class PeerConnectivityChecker:
         request = PeerCheckRequest(tuple(self.unreachable), self._key, self._digests.compute_digests(self._key))
         try:
             answer = await run_with_timeout(
-                self._clock, self._answer_seconds, PEER_CHECK_CALL.send_to_peer(self, name, request)
+                self._clock,
+                CHECK_ELECTION_TIMEOUTS * self._timeouts.election_max,
+                PEER_CHECK_CALL.send_to_peer(self, name, request),
             )
         except IncompatiblePeerError:
             pass  # the peer runs an older release, but it did respond
@@ -178,14 +186,14 @@ class PeerConnectivityChecker:
                 _log.warning("member unreachable for forwarding", peer=name, reason=peer.failure)
         else:
             self._record_peer_report(name, answer.unreachable, answer.differing)
-            peer.is_disk_low = answer.is_disk_low
+            peer.is_disk_low, peer.delays = answer.is_disk_low, answer.delays
             if answer.linked is not msgspec.UNSET:
                 peer.linked, peer.links_asked_at = answer.linked, began
             for other, address in answer.seen.items():
                 if other != self._me and other not in self._statuses:
                     self._seen.record(other, *address)
         peer.is_asked = False
-        peer.due_at = began if peer.failures else began + EVERY_SECONDS
+        peer.due_at = began if peer.failures else began + self._timeouts.space_out(EVERY_SECONDS)
 
     def on_peer_check(self, name: str, check: PeerCheckRequest) -> PeerCheckResponse:
         """Handle a check from the member ``name``.
@@ -195,7 +203,9 @@ class PeerConnectivityChecker:
         differing = self._digests.find_differing_settings(check.key, check.digests)
         self._record_peer_report(name, check.unreachable, differing)
         seen = {other: address for other in self._statuses if (address := self._seen.get(other))}
-        return PeerCheckResponse(tuple(self.unreachable), differing, self._is_disk_low(), tuple(self._statuses), seen)
+        return PeerCheckResponse(
+            tuple(self.unreachable), differing, self._is_disk_low(), tuple(self._statuses), seen, self._report_delays()
+        )
 
     def _record_peer_report(self, name: str, unreachable: Collection[str], differing: tuple[str, ...]) -> None:
         if (peer := self._statuses.get(name)) is None:
@@ -212,6 +222,10 @@ class PeerConnectivityChecker:
     def list_members_with_low_disk(self) -> list[str]:
         """Return the other members whose last response has said that their disk is nearly full."""
         return [name for name, peer in self._statuses.items() if peer.is_disk_low and not peer.failures]
+
+    def collect_reported_delays(self) -> dict[str, UsualDelays]:
+        """Return what the other members that respond have last said about their delays."""
+        return {name: peer.delays for name, peer in self._statuses.items() if peer.delays and not peer.failures}
 
     def list_broken_links(self, is_linked: Mapping[str, bool]) -> list[MemberLink]:
         """List the Raft links that are down although both their ends run.
@@ -233,7 +247,7 @@ class PeerConnectivityChecker:
 
     def _collect_link_reports(self, *pairs: tuple[str, str]) -> set[bool]:
         """Return whether the first member of each pair has a link to the second, where it has said so recently."""
-        reports, oldest = set(), self._clock.monotonic() - PEER_REPORT_VALID_SECONDS
+        reports, oldest = set(), self._clock.monotonic() - self._timeouts.stretch(PEER_REPORT_VALID_SECONDS)
         for reporter, other in pairs:
             if peer := self._statuses.get(reporter):
                 changed_at = max(self._link_changed_at.get(each, float("-inf")) for each in (reporter, other))
@@ -255,7 +269,7 @@ class PeerConnectivityChecker:
 
     def list_members_unable_to_reach(self, member: str) -> list[str]:
         """Return the members that recently could not reach ``member``, which may be this node."""
-        oldest = self._clock.monotonic() - PEER_REPORT_VALID_SECONDS
+        oldest = self._clock.monotonic() - self._timeouts.stretch(PEER_REPORT_VALID_SECONDS)
         reports = {name: peer.unreachable for name, peer in self._statuses.items() if peer.reported_at >= oldest}
         reports[self._me] = self.unreachable
         return sorted(name for name, unreachable in reports.items() if member in unreachable)

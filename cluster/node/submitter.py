@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from functools import partial
 from itertools import islice
 
@@ -20,6 +21,8 @@ from cluster.node.refusal_log import RefusalLog
 from cluster.proposals.admission import AdmissionChecker
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.proposals.queue import ProposalQueue
+from cluster.proposals.ranks import extract_item_signer
+from cluster.proposals.starvation_limit import StarvationLimit
 from cluster.proposals.turns import TurnScheduler, may_need_turn
 from cluster.providers.hmmm_votes import TallyResult, VoteCollector
 from cluster.raft.driver import Raft, Role
@@ -76,6 +79,7 @@ class ProposalSubmitter:
         self._admission, self._votes, self._refusals, self._reader = admission, votes, refusals, reader
         self._health, self._checkpoints, self._disk, self._chart = health, checkpoints, disk, chart
         self._projects, self._clock, self._forward_wait = projects, clock, forward_wait
+        self.starvation_limit = StarvationLimit(clock, lambda: raft.timeouts.is_starved)
         self._may_wait_for_leader = True
         self._leader_changed: asyncio.Future[None] | None = None
 
@@ -86,6 +90,8 @@ class ProposalSubmitter:
 
         Otherwise, return None.
         """
+        if refusal := self.starvation_limit.find_refusal(caller):
+            return refusal
         leader = self._raft.leader
         if self._raft.role is Role.LEADER:
             return self._proposals.find_overload_refusal(caller)
@@ -117,7 +123,9 @@ class ProposalSubmitter:
         in_turn = in_turn and may_need_turn(items[0], self._chart())  # otherwise it can share a message to the leader
         is_outcome_unknown = False
         while True:
-            answers = await self._submit_once(items, deadline, dry_run, in_turn)
+            is_counted = self._raft.timeouts.is_starved and not in_turn
+            with self.starvation_limit.count_proposal(extract_item_signer(items[0])) if is_counted else nullcontext():
+                answers = await self._submit_once(items, deadline, dry_run, in_turn)
             if len(answers) == 1 and isinstance(answers[0], Accepted):
                 return answers
             if is_outcome_unknown:

@@ -1,8 +1,11 @@
 """Decides when a leader that cannot serve the cluster should transfer leadership, and to whom.
 
-The leader's disk may be full or slow, or the leader may be unable to get a license. In these cases it does not know
-which member would do better, so it picks the next member by name, and each member gets its turn. If no member gets a
+The leader's disk may be full, or the leader may be unable to get a license. In these cases it does not know which
+member would do better, so it picks the next member by name, and each member gets its turn. If no member gets a
 license, the turns become longer. A full disk is no reason to hand over to a member that reports a full disk too.
+
+A slow leader hands over only if others are known to be faster: at once if a sync is overdue (raft/slow_disk.py), and
+otherwise once that has lasted (slow_parts.py).
 
 Other members may also be unable to forward proposals to the leader. In that case the leader knows which member is
 easier to reach (peer_checks.py), and keeps leading if no member is.
@@ -16,6 +19,7 @@ import structlog
 
 from cluster.network.license_gate import LicenseGate
 from cluster.node.peer_checks import PeerConnectivityChecker
+from cluster.node.slow_parts import SlowPartFinder
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.providers.provider import Provider
 from cluster.runtime.clock import Clock
@@ -25,8 +29,7 @@ FULL_DISK_RETRY_SECONDS = 10.0
 SLOW_DISK_RETRY_SECONDS = 300.0
 """A leader with a slow disk waits this many seconds between attempts to transfer leadership.
 
-The wait is longer than for a full disk, because such a leader still serves, and if all disks are slow, a change of
-leader only costs time.
+The wait is longer than for a full disk, because such a leader still serves, and all disks may stall now and then.
 """
 UNLICENSED_SECONDS, UNLICENSED_SECONDS_MAX = 20.0, 600.0
 """How long a leader may look for a license before it hands over: at first, and in the end."""
@@ -52,7 +55,11 @@ class LeaderFitnessMonitor:
         providers: Callable[[], Sequence[Provider]],
         checks: PeerConnectivityChecker,
         clock: Clock,
+        *,
+        slow_parts: SlowPartFinder,
+        are_other_disks_faster: Callable[[], bool],
     ) -> None:
+        self._slow_parts, self._are_other_disks_faster = slow_parts, are_other_disks_faster
         self._me, self._disk, self._license, self._providers, self._clock = me, disk, license, providers, clock
         self._handed_at = self._led_since = float("-inf")
         self._license_timeout, self._last_successor = UNLICENSED_SECONDS, me
@@ -61,6 +68,7 @@ class LeaderFitnessMonitor:
     def on_elected(self) -> None:
         """Record that this node has just become the leader."""
         self._led_since, self._last_successor = self._clock.monotonic(), self._me
+        self._slow_parts.on_elected()
 
     def choose_successor(self, is_leader: bool, candidates: Callable[[], Sequence[str]]) -> str | None:
         """Return the member among ``candidates`` that should lead instead of this node.
@@ -76,10 +84,10 @@ class LeaderFitnessMonitor:
         if self._disk.is_low and now >= self._handed_at + FULL_DISK_RETRY_SECONDS:
             also_low = self._checks.list_members_with_low_disk()
             with_room = [member for member in candidates() if member not in also_low]
-        is_slow = self._disk.is_stalled and now >= self._handed_at + SLOW_DISK_RETRY_SECONDS
+        is_slow = self._are_other_disks_faster() and now >= self._handed_at + SLOW_DISK_RETRY_SECONDS
         is_unlicensed = now >= self._led_since + self._license_timeout and self._is_license_source_failing()
         if not (with_room or is_slow or is_unlicensed):
-            return self._choose_more_reachable_member(candidates)
+            return self._choose_more_reachable_member(candidates) or self._choose_faster_member(candidates)
         successor = min(
             with_room or candidates(), key=lambda member: (member <= self._last_successor, member), default=None
         )
@@ -93,6 +101,21 @@ class LeaderFitnessMonitor:
         else:
             self._license_timeout = min(2 * self._license_timeout, UNLICENSED_SECONDS_MAX)
             _log.warning("no license here, handing over", to=successor)
+        return successor
+
+    def _choose_faster_member(self, candidates: Callable[[], Sequence[str]]) -> str | None:
+        """Leave out members that would hand the leadership back."""
+
+        def list_fit_members() -> list[str]:
+            low = self._checks.list_members_with_low_disk()
+            return [
+                each for each in candidates() if not (each in low or self._checks.list_members_unable_to_reach(each))
+            ]
+
+        successor = self._slow_parts.choose_faster_member(list_fit_members)
+        if successor is not None:
+            parts = [each.part.value for each in self._slow_parts.list_slow_parts()]
+            _log.warning("slow, handing over", to=successor, parts=parts)
         return successor
 
     def _choose_more_reachable_member(self, candidates: Callable[[], Sequence[str]]) -> str | None:

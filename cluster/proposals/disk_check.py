@@ -31,8 +31,8 @@ class DiskMonitor:
     """Tells whether a node's disk is stalled or nearly full. Call ``refresh_free_space`` regularly.
 
     ``stalled_s`` returns the seconds for which consensus has been waiting for a sync, or None. ``free`` returns the
-    number of free bytes. Below ``min_free_bytes``, only steps that repair the cluster are admitted. A sync may take
-    ``stall_timeout`` seconds before requests are refused.
+    number of free bytes. Below ``min_free_bytes``, only steps that repair the cluster are admitted. Requests are
+    refused while ``is_sync_overdue``.
     """
 
     def __init__(
@@ -41,10 +41,10 @@ class DiskMonitor:
         free: Callable[[], int],
         *,
         min_free_bytes: int,
-        stall_timeout: float,
+        is_sync_overdue: Callable[[], bool],
     ) -> None:
         self._stalled_s, self._free = stalled_s, free
-        self._min_free_bytes, self._stall_timeout = min_free_bytes, stall_timeout
+        self._min_free_bytes, self._is_sync_overdue = min_free_bytes, is_sync_overdue
         self.free_bytes = free()
 
     def refresh_free_space(self) -> None:
@@ -63,7 +63,7 @@ class DiskMonitor:
     @property
     def is_stalled(self) -> bool:
         """Return whether the current sync of the disk has taken so long that requests should not wait for it."""
-        return (self._stalled_s() or 0.0) >= self._stall_timeout
+        return self._is_sync_overdue()
 
     @property
     def slow_sync_problem(self) -> str | None:

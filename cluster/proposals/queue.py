@@ -87,6 +87,8 @@ ENTRY_FILL_SECONDS_MAX = 0.05
 """The next log entry waits for unread requests only until its first item has waited this many seconds, because
 those requests may bring no items.
 """
+SLOW_COMMIT_SECONDS, GATHER_SHARE, GATHER_SECONDS_MAX = 0.2, 0.08, 0.2
+"""While small entries commit slowly, the next waits a share of that time for items that would just miss it."""
 
 SHORT_ENTRY_PROPOSALS_MAX = 16
 """Keeps log entries short while light callers, which send few proposals, are active.
@@ -187,6 +189,7 @@ class ProposalQueue:
         self._unread_requests = self._expected_proposals = 0
         self._returning = ReturningCallers(clock, raft.request_tick)
         self._forwarded_at = float("-inf")
+        self._commit_seconds, self._gather_until = deque([0.0], maxlen=2), float("-inf")
         self._wait_estimate = QueueWaitEstimator(clock, EXPECTED_SECONDS_PER_ITEM)
         self._clocks_good_at = float("-inf")
         self._appended: tuple[int, int, Callable[[CommitResult, object], None]] = (0, 0, lambda fate, applied: None)
@@ -238,6 +241,7 @@ class ProposalQueue:
             return refusal
         if not self._queue:
             self._advanced_at = now
+            self._gather_items_if_slow(now)
         for item, weight, callback in zip(items, weights, callbacks, strict=True):
             is_long = self._queued_proposals >= SHORT_ENTRY_PROPOSALS_MAX
             size, ahead = count_proposals_and_facts(item), self._estimate_items_ahead(signer)
@@ -363,11 +367,13 @@ class ProposalQueue:
 
         Return None if nothing that waits may enter the log, or if more items are about to arrive.
         """
-        if self._should_wait_for_unread_requests():
+        if self._clock.monotonic() < self._gather_until or self._should_wait_for_unread_requests():
             # `enqueue`, `set_unread_requests` or Raft's timer brings the next tick.
             return None
         place, began = Place(self._raft.last_index + 1, term, stamp_us), self._clock.monotonic()
         layer = self._machine.pending.create_top_overlay()
+        if layer.registry.cluster.members.config_epoch != self._machine.registry.cluster.members.config_epoch:
+            return None  # a seal is in flight, and nothing follows it
         notes, self._notes = self._notes, deque()
         for note, _ in notes:
             layer.evaluate_item(place, note)
@@ -391,6 +397,10 @@ class ProposalQueue:
             for _, committed in notes:
                 committed(fate is CommitResult.COMMITTED)
             settle(fate, applied)
+            self._commit_seconds.append(
+                self._clock.monotonic() - began if len(included) < SHORT_ENTRY_PROPOSALS_MAX else 0.0
+            )
+            self._gather_items_if_slow(self._clock.monotonic())
             if fate is CommitResult.COMMITTED and began - self._forwarded_at < ENTRY_FILL_SECONDS_MAX:
                 seconds = FORWARDED_RETURN_FACTOR * (self._clock.monotonic() - began)
                 self._returning.record_answers(((each.caller, each.is_prompt) for each in included), seconds)
@@ -398,6 +408,12 @@ class ProposalQueue:
                 self._expect_callers_to_return(len(included))
 
         return data, done
+
+    def _gather_items_if_slow(self, now: float) -> None:
+        if (
+            seconds := min(self._commit_seconds)
+        ) >= SLOW_COMMIT_SECONDS and self._raft.timeouts.entries_in_flight_max == 1:
+            self._gather_until = now + min(GATHER_SHARE * seconds, GATHER_SECONDS_MAX)
 
     def _expect_callers_to_return(self, callers: int) -> None:
         """Let the next entry wait briefly for another proposal from each of the callers that were just answered."""

@@ -8,6 +8,7 @@ that it later forgets, so this package replaces everything around those rules:
 * `replica`: the SyncObj subclass; applies entries, and replicates one append at a time per peer
 * `message_filter`: checks every Raft message on its way in or out
 * `elections`: whether this node may campaign (pre-vote)
+* `delays`, `timeouts`: how slow disk, links and processor are, and the timeouts that follow from it
 * `slow_disk`: holds messages back while a sync takes long
 * `skew`, `stamps`: how far the members' wall clocks disagree, and which time a new entry may have
 * `reads`: linearizable reads without writing to the log

@@ -47,12 +47,13 @@ from cluster.raft.interfaces import (
 from cluster.raft.journal import Journal, RaftEntry
 from cluster.raft.message_filter import InvalidPeerMessage, MessageFilter
 from cluster.raft.reads import NoQuorum, NotLeader, ReadIndexCoordinator, ReadUnavailable
-from cluster.raft.replica import RaftTiming, Replica, Role, extract_entry_payload
+from cluster.raft.replica import APPLY_SLICE_SECONDS, Replica, Role, extract_entry_payload
 from cluster.raft.retention import DEFAULT_LOG_LIMITS, LogRetention, LogRetentionLimits
 from cluster.raft.skew import PROBE_SECONDS, PROBE_SECONDS_MAX, ClockSkewMonitor
 from cluster.raft.slow_disk import DiskStallBuffer
 from cluster.raft.stamps import EntryTimestampPolicy
 from cluster.raft.store_identities import PEER_STORES_DOCUMENT_KEY, PeerStoreTracker
+from cluster.raft.timeouts import AdaptiveTimeouts, RaftTiming
 from cluster.raft.transfer import LeadershipTransfer
 from cluster.raft.wire import PeerHello, RaftMessage
 from cluster.runtime import exits
@@ -75,18 +76,19 @@ __all__ = [
     "StateMachine",
 ]
 
-REPLAY_ENTRIES_PER_SLICE = 64
-"""At the node's start, this many committed log entries are applied before other tasks on the event loop get a turn."""
+ENTRIES_PER_SLICE = 64
+"""Outside of the core, at most this many log entries are applied before other tasks on the event loop get a turn."""
 TIMER_TOLERANCE_SECONDS = 0.001
 """An event loop that counts in milliseconds may run a timer this many seconds too early, so timers are set later by
 this amount.
 """
 WITNESS_SYNC_SECONDS = 60.0
 MEMBERS_CHANGING_REASON = "the members of the cluster are changing"
-MESSAGE_TYPES_HANDLED_WHILE_STALLED = frozenset({"clock", "clock_ok"})
-"""A node handles messages of these types at once, even while it waits for a slow disk, because they do not involve
-the Raft core.
+MESSAGE_TYPES_HANDLED_WHILE_STALLED = frozenset({"clock", "clock_ok", "ri", "ri_ok", "index_query", "index_answer"})
+"""A node handles messages of these types at once, even while it waits for a slow disk, because they change nothing in
+the Raft core and promise nothing about the sync under way.
 """
+SYNC_POLL_SECONDS = 0.005
 
 _log = structlog.get_logger(__name__)
 
@@ -142,7 +144,8 @@ class Raft:
         if not journal.continues_from_index(applied):
             log = (journal.first_index, journal.last_index)
             exits.exit_fatally(ExitCode.DAMAGED, "the log does not reach the state", log=log, applied=applied)
-        journal.on_written = self._on_journal_written
+        self.timeouts = transport.timeouts = AdaptiveTimeouts(timing, clock)
+        journal.on_written, journal.record_sync_seconds = self._on_journal_written, self.timeouts.delays.syncs.record
         self._queue = make_queue(self)
         self._handlers: dict[str, Callable[[str, RaftMessage], None]] = {}
         self._build_raft_group()
@@ -161,19 +164,24 @@ class Raft:
 
     def _build_raft_group(self) -> None:
         """Build every part of Raft that depends on who the cluster's members are."""
-        me, journal, transport = self.me, self._journal, self._transport
+        me, journal, transport, timeouts = self.me, self._journal, self._transport, self.timeouts
         clock, entropy, timing, log_time = self._clock, self._entropy, self._timing, self._log_time
         self.peer_ids = tuple(sorted(set(self._voters) - {me}))
         self._core = Replica(
             me=me, peers=self.peer_ids, journal=journal, transport=cast(Transport, transport), clock=clock,
-            entropy=entropy, timing=timing, apply=self._apply_entry, on_elected=self._notify_role_change,
+            entropy=entropy, timeouts=timeouts, apply=self._apply_entry, on_elected=self._notify_role_change,
             on_behind=self._notify_lagging_peer, is_ready_for=self._prepare_entry,
         )  # fmt: skip
         self._skew = ClockSkewMonitor(
-            peers=self.peer_ids, send_raw=transport.send_unfiltered, clock=clock, limit_us=timing.skew_max_us
+            peers=self.peer_ids, send_raw=transport.send_unfiltered, clock=clock, timeouts=timeouts
         )
         self._stall = DiskStallBuffer(
-            journal, clock=clock, send_raw=transport.send_unfiltered, reset=transport.close_link
+            journal,
+            peer_count=len(self.peer_ids),
+            election_min=timing.election_min,
+            clock=clock,
+            send_raw=transport.send_unfiltered,
+            reset=transport.close_link,
         )
         self._members = PeerStoreTracker.decode(self.peer_ids, journal.read_document(PEER_STORES_DOCUMENT_KEY))
         journal.store_document_with_every_sync(PEER_STORES_DOCUMENT_KEY, self._members.encode)
@@ -183,11 +191,11 @@ class Raft:
         self._guard = MessageFilter(
             self._core, journal, me=me, peers=self.peer_ids, members=self._members, send_raw=transport.send_unfiltered,
             stamp_of=log_time.read_payload_stamp_us, latest_stamp=self._stamps.compute_latest_acceptable_stamp_us,
-            skew=self._skew, stall=self._stall, clock=clock, entropy=entropy, timing=timing,
+            skew=self._skew, stall=self._stall, clock=clock, entropy=entropy, timeouts=timeouts,
         )  # fmt: skip
         self.reads = ReadIndexCoordinator(
             self._core, journal, me=me, peers=self.peer_ids, members=self._members, leader=lambda: self.leader,
-            send_raw=transport.send_unfiltered, request_tick=self.request_tick, clock=clock, timing=timing,
+            send_raw=transport.send_unfiltered, request_tick=self.request_tick, clock=clock, timeouts=timeouts,
         )  # fmt: skip
         self._transfer = LeadershipTransfer(
             self._core,
@@ -195,14 +203,14 @@ class Raft:
             successors=self.list_possible_successors,
             request_tick=self.request_tick,
             clock=clock,
-            timing=timing,
+            timeouts=timeouts,
         )
         self.retention = LogRetention(
             self._core, journal, send_raw=transport.send_unfiltered, clock=clock, keep=self._keep, install=self._install
         )
         self._handlers |= {
-            "clock": self._skew.answer_clock_probe,
-            "clock_ok": self._skew.on_probe_response,
+            "clock": self._answer_clock_probe,
+            "clock_ok": self._on_probe_response,
             "behind": self.retention.on_behind_notice,
             "installing": self.retention.on_snapshot_install_report,
             **self.reads.handlers,
@@ -254,10 +262,8 @@ class Raft:
         journal, commit = self._journal, max(self._journal.getRaftCommitIndex(), self._applied_at_start)
         applied, epoch = self._applied_at_start, self._identity.config_epoch
         while applied < commit and self._may_apply_entries():
-            applied = self._apply_stored_entries(
-                applied, min(commit, applied + REPLAY_ENTRIES_PER_SLICE - applied % REPLAY_ENTRIES_PER_SLICE)
-            )
-            if applied % REPLAY_ENTRIES_PER_SLICE == 0:
+            applied = self._apply_stored_entries(applied, commit)
+            if applied < commit:
                 await self._clock.sleep(0)
         if self._has_configuration_ended or self._identity.config_epoch != epoch:
             self._restart_raft_group(applied)
@@ -272,13 +278,16 @@ class Raft:
     def _apply_stored_entries(self, applied: int, last: int) -> int:
         """Apply the committed entries after the index ``applied``, without using the Raft core.
 
-        Stop at the index ``last``, or at an entry that ends the membership configuration.
+        Stop at the index ``last``, at the end of a slice, or at an entry that ends the membership configuration.
 
         Return the last index that was applied.
         """
+        last, until = min(last, applied + ENTRIES_PER_SLICE), self._clock.monotonic() + APPLY_SLICE_SECONDS
         while applied < last and self._may_apply_entries():
             command, applied, term = self._journal.get_entry(applied + 1)
             self._apply_entry(applied, term, extract_entry_payload(command))
+            if self._clock.monotonic() > until:
+                break
         return applied
 
     def _prepare_entry(self, index: int, payload: bytes) -> bool:
@@ -326,12 +335,13 @@ class Raft:
 
     def _schedule_next_tick(self) -> None:
         """Schedule the next tick: soon while work is in flight, and otherwise when a heartbeat or probe is due."""
-        now, soon = self._clock.monotonic(), self._timing.heartbeat / 2
+        now, soon = self._clock.monotonic(), self.timeouts.space_out(self._timing.heartbeat / 2)
         at = now + soon
-        if not (self._stall.is_stalled or self._queue.has_pending_items() or self.commit_index < self.last_index):
+        is_stalled = self._stall.stall_seconds is not None  # this also notes when a stall has begun
+        if not (is_stalled or self._queue.has_pending_items() or self.commit_index < self.last_index):
             at = max(
                 at,
-                min(self._core.get_next_timer_deadline(), self._probed_at + PROBE_SECONDS_MAX)
+                min(self._core.get_next_timer_deadline(), self._probed_at + self.timeouts.space_out(PROBE_SECONDS_MAX))
                 + TIMER_TOLERANCE_SECONDS,
             )
         if self._timer is not None:
@@ -347,11 +357,11 @@ class Raft:
             return
         try:
             self._run_periodic_tasks()
-            stalled = self._stall.stall_seconds
-            if stalled is None:
+            if not self._stall.is_stalled:
                 self._advance_raft_core()
-            elif stalled < self._timing.election_min:
+            elif not self._stall.is_overdue:
                 self._core.send_empty_heartbeats()
+                self.reads.advance_pending_reads()
         except Exception as error:
             exits.exit_on_unhandled_error("unexpected exception in a tick of Raft", error)
         self._schedule_next_tick()
@@ -363,8 +373,9 @@ class Raft:
         together with a response.
         """
         now = self._clock.monotonic()
-        if now - self._probed_at >= PROBE_SECONDS:
+        if now - self._probed_at >= self.timeouts.space_out(PROBE_SECONDS):
             self._probed_at = now
+            self.timeouts.update(self.peer_ids, self.leader)
             for peer in self.peer_ids:
                 self._skew.send_clock_probe(peer)
             self._stamps.check_for_clock_jump()
@@ -383,7 +394,9 @@ class Raft:
             return
         seconds, waiting = ended
         if seconds >= self._timing.heartbeat:
-            _log.warning("disk slow", stalled_s=round(seconds, 3), messages=len(waiting))
+            if not self.timeouts.is_starved:  # otherwise the time went by without the processor
+                _log.warning("disk slow", stalled_s=round(seconds, 3), messages=len(waiting))
+            self._guard.elections.postpone_election(seconds)
         try:
             for peer, message in waiting:
                 self.on_message(peer, message)
@@ -394,7 +407,7 @@ class Raft:
     def _advance_raft_core(self) -> None:
         self._notify_role_change()
         self._guard.elections.start_election_if_due()
-        self._core.doTick(0.0)
+        self._core.tick()
         if self._has_configuration_ended:
             self._restart_raft_group(self.applied_index)
             return
@@ -446,14 +459,15 @@ class Raft:
     def _may_append_entry(self) -> bool:
         """Return whether this node may append a log entry as the leader now.
 
-        It may if no entry is in flight, no transfer of leadership is running, and its state includes all earlier terms.
+        It may if few enough entries are in flight, no transfer is running, and its state includes all earlier terms.
 
         Proposals that arrive while an entry is in flight share the next entry, and so share one sync and one round
         trip.
         """
         if self.role is not Role.LEADER or self._transfer.is_running or self.suspended is not None:
             return False
-        return self._has_applied_current_term() and self.commit_index >= self.last_index
+        in_flight = self.last_index - self.commit_index
+        return self._has_applied_current_term() and in_flight < self.timeouts.entries_in_flight_max
 
     def _has_applied_current_term(self) -> bool:
         """Return whether this node has applied an entry of the current term.
@@ -532,20 +546,28 @@ class Raft:
         start, end = self._journal.first_index, min(last, self.applied_index) + 1
         return self._journal[first - start : end - start] if start <= first < end else []
 
-    def apply_fetched_entries(self, entries: Sequence[RaftEntry]) -> None:
+    async def apply_fetched_entries(self, entries: Sequence[RaftEntry]) -> None:
         """Store and apply committed ``entries`` that `read_committed_entries` has returned on another node.
 
         The first entry must be the last entry that this node has applied. No entry may follow an entry that ends a
         membership configuration.
         """
-        was_voter = self.is_voter
+        last = entries[-1][1]
         self._journal.add_committed_entries(entries)
-        applied = self._apply_stored_entries(self.applied_index, entries[-1][1])
-        if was_voter or self._has_configuration_ended:  # a core that takes part must not find its log changed
-            self._restart_raft_group(applied)
-        else:
+        if self.is_voter:  # a core that takes part must not find its log changed; the new one applies the rest
+            self._journal.sync_changes_blocking()
+            self._restart_raft_group(self._apply_stored_entries(self.applied_index, last))
+            return
+        while not self._journal.begin_syncing_changes():
+            await self._clock.sleep(self.timeouts.stretch(SYNC_POLL_SECONDS))
+        while self.applied_index < last and self._may_apply_entries():
+            applied = self._apply_stored_entries(self.applied_index, last)
+            if self._has_configuration_ended:
+                self._restart_raft_group(applied)
+                return
             self._core.resume_from_applied_index(applied)
             self.reads.advance_pending_reads()
+            await self._clock.sleep(0)
 
     def sync_to_disk(self) -> None:
         """Sync the journal and the applied state to disk, so that a restart can reach this state without a leader."""
@@ -636,6 +658,7 @@ class Raft:
     def on_disconnected(self, peer_id: str) -> None:
         self._hellos.pop(peer_id, None)
         self._stall.forget(peer_id)
+        self._guard.forget(peer_id)
         self._transport._onNodeDisconnected(self._core.get_library_node(peer_id))
         self._core.reset_peer_progress(peer_id)
         self._members.on_disconnected(peer_id)
@@ -659,6 +682,15 @@ class Raft:
             return
         if accepted is not None:
             self._core.handle_filtered_message(peer_id, accepted)
+
+    def _answer_clock_probe(self, peer_id: str, message: RaftMessage) -> None:
+        self._guard.announce_term(peer_id)
+        self._skew.answer_clock_probe(peer_id, message)
+
+    def _on_probe_response(self, peer_id: str, message: RaftMessage) -> None:
+        self._skew.on_probe_response(peer_id, message)
+        if self._members.has_accepted_store(peer_id):  # its responses to heartbeats may be waiting for its disk
+            self._core.record_sign_of_life(peer_id)
 
     def on_message_batch_end(self) -> None:
         self._tick()
@@ -804,6 +836,16 @@ class Raft:
         return self._stall.stall_seconds
 
     @property
+    def is_sync_overdue(self) -> bool:
+        """Return whether this node has waited for its disk so long that callers are better off elsewhere."""
+        return self._stall.is_overdue
+
+    @property
+    def are_other_disks_faster(self) -> bool:
+        """Return whether the sync under way takes much longer than those of a majority."""
+        return self._stall.are_others_faster
+
+    @property
     def commit_index(self) -> int:
         return self._journal.highest_commit_index
 
@@ -928,4 +970,4 @@ class Raft:
         now, links = self._clock.monotonic(), self._transport.get_link_statuses()
         heard = {peer: link.last_heard for peer, link in links.items() if link.connected}
         majority_at = self._find_majority_time(lambda peer: heard.get(peer, float("-inf")), now)
-        return majority_at >= now - self._timing.election_max
+        return majority_at >= now - self.timeouts.election_max

@@ -4,6 +4,9 @@ A node that cannot hear the leader must not depose that leader, so it asks the o
 dissertation §9.6). They agree only if they hear no leader either and their logs are not ahead. No term changes until a
 majority has agreed. The request is `pv {r, t, li, lt}` (round, term, last index, last term), and the agreement is
 `pv_ok {r}`.
+
+The request is repeated with the same round, so that an agreement counts however long its link takes. A node that agrees
+lets the other go first, because two candidates would split the votes, and all the more often the slower they are.
 """
 
 from __future__ import annotations
@@ -12,8 +15,9 @@ from collections.abc import Callable, Sequence
 from enum import Enum, auto
 
 from cluster.raft.journal import Journal
-from cluster.raft.replica import RaftTiming, Replica
+from cluster.raft.replica import Replica
 from cluster.raft.skew import ClockSkewMonitor
+from cluster.raft.timeouts import AdaptiveTimeouts
 from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
@@ -24,6 +28,8 @@ LAST_RESORT_ELECTION_TIMEOUTS = 4
 Such a node must be able to campaign, since the other nodes may lack a committed entry that only it and a dead node
 hold. Once elected, it replicates that entry and hands leadership over.
 """
+CAMPAIGNS_AT_USUAL_TIMEOUT = 2
+"""One election may fail by chance. Timeouts grow with each further one."""
 
 
 class CampaignPermission(Enum):
@@ -50,21 +56,27 @@ class PreVoteCoordinator:
         core: Replica,
         journal: Journal,
         *,
+        me: str,
         peers: Sequence[str],
         send_raw: Callable[[str, RaftMessage], bool],
         skew: ClockSkewMonitor,
         clock: Clock,
         entropy: Entropy,
-        timing: RaftTiming,
+        timeouts: AdaptiveTimeouts,
     ) -> None:
         self._core, self._journal, self._peers, self._send_raw, self._skew = core, journal, tuple(peers), send_raw, skew
-        self._clock, self._entropy, self._timing = clock, entropy, timing
-        self._heard_at = clock.monotonic() - timing.election_max
+        self._clock, self._entropy, self._timeouts = clock, entropy, timeouts
+        self._heard_at = clock.monotonic() - timeouts.election_max
+        self._me, self._leader_recent_until = me, float("-inf")
         self.permission = CampaignPermission.NONE
         self._permitted_until = 0.0
         """When the leader's permission ends."""
         self._round, self._round_term = 0, 0
+        self._round_ends_at = float("-inf")
         self._willing: set[str] = set()
+        self._campaigns = 0
+        """Counts this node's campaigns since there last was a leader."""
+        self._yielded_in_term = -1
 
     def start_election_if_due(self) -> None:
         """Let the Raft core campaign if an election is due and permitted.
@@ -76,46 +88,66 @@ class PreVoteCoordinator:
         if self.permission is CampaignPermission.LEADER and now >= self._permitted_until:
             self.permission = CampaignPermission.NONE
             self._core.end_expired_takeover()
-        if self._core.is_leader() or self._core.get_election_deadline() >= now:
+        if self._core.is_leader():
+            self._campaigns = 0
+            return
+        if self._core.get_election_deadline() >= now:
             return
         is_last_resort = (
-            now - self._heard_at >= LAST_RESORT_ELECTION_TIMEOUTS * self._timing.election_max
+            now - self._heard_at >= LAST_RESORT_ELECTION_TIMEOUTS * self._timeouts.election_max
             and not self._core.is_only_member()
         )
         if self._journal.is_rejoining or (self._core.is_suspended() and not is_last_resort):
             # Its store may lack votes it once gave, or it has applied less than it stores.
-            self._core.set_election_deadline(now + self._timing.election_max)
+            self._core.set_election_deadline(now + self._timeouts.election_max)
             return
         if self._core.is_only_member() or self.permission is not CampaignPermission.NONE:
             self.permission = CampaignPermission.NONE
             self._core.may_campaign = True
+            self._campaigns += 1
+            if self._campaigns > CAMPAIGNS_AT_USUAL_TIMEOUT:
+                self._timeouts.on_failed_election()
             return
-        self._core.set_election_deadline(now + self._timing.election_min * (0.2 + 0.6 * self._entropy.random()))
+        self._core.set_election_deadline(
+            now + self._timeouts.configured.election_min * (0.2 + 0.6 * self._entropy.random())
+        )
         if self._skew.is_own_clock_off() and not is_last_resort:
             return
         self._request_pre_votes()
 
     def has_recent_leader(self) -> bool:
         """Return whether this node has heard from a leader within the shortest election timeout."""
-        return self._clock.monotonic() - self._heard_at < self._timing.election_min
+        return self._clock.monotonic() < self._leader_recent_until
 
     def on_leader_contact(self) -> None:
         """Record that this node has heard from a leader.
 
         That cancels any permission to campaign that this node has won in a pre-vote.
         """
-        self._heard_at = self._clock.monotonic()
+        self._heard_at = self._round_ends_at = self._clock.monotonic()
+        self._leader_recent_until, self._campaigns = self._heard_at + self._timeouts.leader_silence[0], 0
+        self._yielded_in_term = -1
         if self.permission is CampaignPermission.MAJORITY:
             self.permission = CampaignPermission.NONE
 
     def permit_takeover_campaign(self) -> None:
         """Permit a campaign for a short time, because the leader has asked this node to take over."""
         self.permission = CampaignPermission.LEADER
-        self._permitted_until = self._clock.monotonic() + self._timing.election_min
+        self._permitted_until = self._clock.monotonic() + self._timeouts.election_min
+
+    def postpone_election(self, seconds: float) -> None:
+        """Leave out of the election timeout the time for which this node has waited for its own disk."""
+        if self.permission is CampaignPermission.NONE:
+            self._core.set_election_deadline(self._core.get_election_deadline() + seconds)
+
+    @property
+    def _is_round_open(self) -> bool:
+        return self._round_term == self._core.raftCurrentTerm and self._clock.monotonic() < self._round_ends_at
 
     def _request_pre_votes(self) -> None:
-        self._round, self._round_term = self._round + 1, self._core.raftCurrentTerm
-        self._willing = set()
+        if not self._is_round_open:
+            self._round, self._round_term = self._round + 1, self._core.raftCurrentTerm
+            self._willing, self._round_ends_at = set(), self._clock.monotonic() + 2 * self._timeouts.election_max
         question = {
             "type": "pv",
             "r": self._round,
@@ -136,12 +168,22 @@ class PreVoteCoordinator:
             self._send_raw(peer, {"type": "stale_term", "t": self._core.raftCurrentTerm})
         elif (message["lt"], message["li"]) >= (self._journal.last_term, self._journal.last_index):
             self._send_raw(peer, {"type": "pv_ok", "r": message["r"]})
+            own = (self._journal.last_term, self._journal.last_index, self._me)
+            if not self._is_round_open or (message["lt"], message["li"], peer) > own:
+                self._let_peer_campaign_first()
+
+    def _let_peer_campaign_first(self) -> None:
+        """Wait for another timeout, but only once in a term, since the peer may be unable to hear its voters."""
+        if self._yielded_in_term != self._core.raftCurrentTerm and self.permission is CampaignPermission.NONE:
+            now = self._clock.monotonic()
+            self._yielded_in_term, self._round_ends_at = self._core.raftCurrentTerm, now
+            self._core.set_election_deadline(max(self._core.get_election_deadline(), now + self._timeouts.election_min))
 
     def on_pre_vote_granted(self, peer: str, message: RaftMessage) -> None:
         """Count a pre-vote that ``peer`` has granted, and start the election once a majority has granted the
         pre-vote.
         """
-        if (message["r"], self._core.raftCurrentTerm) != (self._round, self._round_term) or self.has_recent_leader():
+        if message["r"] != self._round or not self._is_round_open or self.has_recent_leader():
             return
         self._willing.add(peer)
         if 2 * (len(self._willing) + 1) > len(self._peers) + 1:

@@ -5,7 +5,8 @@ that follow them are anchored at the last one, and a peer that has dropped the e
 
 Heartbeats, clock probes and reads wait behind entries on the same link. So a peer has at most one append with entries
 in flight, and gets smaller appends once it reports that one is slow to arrive. They grow again only after a
-full one has arrived in time, since a small one says nothing about the link.
+full one has arrived in time, since a small one says nothing about the link. Only while round trips are long, a few
+new entries follow without waiting, to a peer that has acknowledged the rest. The newest append then stands for all.
 
 Safety never depends on this module: it decides nothing about what counts as stored.
 """

@@ -13,6 +13,7 @@ from typing import NamedTuple, Protocol
 from pysyncobj.node import Node
 
 from cluster.raft.replica import Role
+from cluster.raft.timeouts import AdaptiveTimeouts
 from cluster.raft.wire import PeerHello, RaftMessage
 
 ProposalCallback = Callable[["CommitResult", object], None]
@@ -146,6 +147,9 @@ class OutboundFilter(Protocol):
     def report_unfinished_message(self, peer_id: str, /) -> None:
         """Tell the peer, if that is due, that bytes of its message are arriving. They have not completed it yet."""
 
+    def on_message_part(self, peer_id: str, seconds: float, /, *, is_last: bool) -> None:
+        """Take note of a part of a long message, whose first part has arrived ``seconds`` ago."""
+
 
 class RaftTransport(Protocol):
     """Declares the transport methods that the Raft driver uses.
@@ -155,6 +159,7 @@ class RaftTransport(Protocol):
 
     receiver: MessageReceiver
     guard: OutboundFilter
+    timeouts: AdaptiveTimeouts
 
     def send_unfiltered(self, peer_id: str, message: RaftMessage, /) -> bool: ...
     def close_link(self, peer_id: str, /) -> None: ...

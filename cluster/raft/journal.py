@@ -131,6 +131,7 @@ class Journal(pysyncobj.journal.Journal):
         self._batch = KeyValueBatch()
         self._dirty = self._promises = self._sync_witness = False
         self._write: PendingJournalWrite | None = None
+        self.record_sync_seconds: Callable[[float], None] = lambda seconds: None
         self.on_written: Callable[[], None] = lambda: None
         """Called on the event loop when a slow barrier may be done; then call `begin_syncing_changes` again."""
         self._term, self._vote, self._commit = meta.term, meta.vote, meta.commit
@@ -365,6 +366,7 @@ class Journal(pysyncobj.journal.Journal):
         # next batch.
         self._meta = msgspec.structs.replace(self._meta, sequence=write.sequence)
         self._durable = write.last_index
+        self.record_sync_seconds(self._syncer.last_write_seconds)
         if not self._dirty:
             self._trim_cache(CACHED_ENTRY_BYTES_MAX)
         exits.failpoint("journal.barrier.after")
@@ -547,8 +549,7 @@ class Journal(pysyncobj.journal.Journal):
 
     def setCurrentTerm(self, term: int, votedForNodeId: str | None) -> None:
         self._term, self._vote = term, votedForNodeId
-        self._dirty = self._promises = True
-        self.begin_syncing_changes()  # if this is too short, the guard holds dependent messages back
+        self._dirty = self._promises = True  # a vote or entries may follow, and share the sync
 
     def getCurrentTerm(self) -> int:
         return self._term
@@ -576,8 +577,9 @@ class Journal(pysyncobj.journal.Journal):
     # --- changes of members -------------------------------------------------------------------------------------------
 
     def add_committed_entries(self, entries: Sequence[RaftEntry]) -> None:
-        """Store committed ``entries`` that another node has applied, replacing any entries that conflict with them,
-        and sync the journal.
+        """Add committed ``entries`` that another node has applied, replacing any entries that conflict with them.
+
+        The caller must sync the journal before it applies them.
         """
         self.sync_changes_blocking()
         for command, index, term in entries:
@@ -586,7 +588,7 @@ class Journal(pysyncobj.journal.Journal):
             self._drop_entries_after(index - 1)
             self.add(command, index, term)
         self._commit = max(self._commit, entries[-1][1])
-        self._raise_term_and_sync(self.last_term)
+        self._raise_term(self.last_term)
 
     def enter_membership_configuration(self, epoch: int, seal: int) -> None:
         """Start the membership configuration ``epoch``, which the log entry at the index `seal` names, in one synced
@@ -599,22 +601,22 @@ class Journal(pysyncobj.journal.Journal):
         self.epoch, self._commit = epoch, seal
         self._drop_entries_after(seal)
         _put_membership_epoch(self._batch, epoch)
-        self._raise_term_and_sync(self.last_term + TERMS_SKIPPED_AT_MEMBER_CHANGE)
+        self._raise_term(self.last_term + TERMS_SKIPPED_AT_MEMBER_CHANGE)
+        self.force_sync()
 
     def _drop_entries_after(self, index: int) -> None:
         if index < self.last_index:
             self.deleteEntriesFrom(index + 1 - self.first_index)
 
-    def _raise_term_and_sync(self, term: int) -> None:
-        """Raise the journal's term to at least `term`, and sync the journal.
+    def _raise_term(self, term: int) -> None:
+        """Raise the journal's term to at least `term`.
 
-        The synced batch holds no promise to a peer, so it gets no sequence number. Otherwise a store that was rolled
+        The next batch holds no promise to a peer, so it gets no sequence number. Otherwise a store that was rolled
         back could reach its lost number by catching up, and the rollback would go unnoticed.
         """
         if term > self._term:
             self._term, self._vote = term, None
-        self._promises = False
-        self.force_sync()
+        self._dirty, self._promises = True, False
 
     # --- replaced stores ----------------------------------------------------------------------------------------------
 

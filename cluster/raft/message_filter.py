@@ -33,12 +33,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NoReturn
 
-from cluster.raft.elections import PreVoteCoordinator
+from cluster.raft.elections import CampaignPermission, PreVoteCoordinator
 from cluster.raft.journal import Journal
-from cluster.raft.replica import RaftTiming, Replica, Role, extract_entry_payload
+from cluster.raft.replica import Replica, Role, extract_entry_payload
 from cluster.raft.skew import ClockSkewMonitor
 from cluster.raft.slow_disk import DiskStallBuffer
 from cluster.raft.store_identities import KnownStore, PeerStoreTracker, StoreReport
+from cluster.raft.timeouts import AdaptiveTimeouts
 from cluster.raft.wire import RaftMessage
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock
@@ -78,7 +79,7 @@ class MessageFilter:
         stall: DiskStallBuffer,
         clock: Clock,
         entropy: Entropy,
-        timing: RaftTiming,
+        timeouts: AdaptiveTimeouts,
     ) -> None:
         """Create the filter.
 
@@ -89,10 +90,19 @@ class MessageFilter:
         self._core, self._journal, self._me, self._send_raw = core, journal, me, send_raw
         self._members, self._latest_stamp = members, latest_stamp
         self._stamp_of = stamp_of
-        self._stall, self._clock = stall, clock
-        self._report_seconds, self._responded_at = timing.election_min / 2, float("-inf")
+        self._stall, self._clock, self._timeouts = stall, clock, timeouts
+        self._announced_terms: dict[str, int] = {}
+        self._report_seconds, self._responded_at = timeouts.configured.election_min / 2, float("-inf")
         self.elections = PreVoteCoordinator(
-            core, journal, peers=peers, send_raw=send_raw, skew=skew, clock=clock, entropy=entropy, timing=timing
+            core,
+            journal,
+            me=me,
+            peers=peers,
+            send_raw=send_raw,
+            skew=skew,
+            clock=clock,
+            entropy=entropy,
+            timeouts=timeouts,
         )
         self.leader_commit = 0
         """The commit index that the leader reported last."""
@@ -145,8 +155,7 @@ class MessageFilter:
     def report_unfinished_message(self, peer: str) -> None:
         """Tell ``peer`` that its append is still arriving, if it has had no response for a while.
 
-        Only appends are long. A leader whose majority needs this node would otherwise step down. This node's election
-        timer runs on, so that a leader whose own link is the slow one is replaced.
+        Only appends are long. A leader whose majority needs this node would otherwise step down.
         """
         now = self._clock.monotonic()
         if now - self._responded_at < self._report_seconds or self._stall.is_stalled:
@@ -161,6 +170,20 @@ class MessageFilter:
             "b": self._journal.last_promise_batch_number,
         }
         self._send_raw(peer, report)
+
+    def announce_term(self, peer: str) -> None:
+        """Tell ``peer`` the term of the newest leader that this node has heard, unless this link has carried it.
+
+        This precedes each response to a clock probe. So a node whose probes a majority has answered knows of every
+        leader that could commit before them, however long the timeouts are. The staleness of local reads rests on that.
+        """
+        if (term := self._leader_of_term[0]) > self._announced_terms.get(peer, 0):
+            self._announced_terms[peer] = term
+            self._send_raw(peer, {"type": "stale_term", "t": term})
+
+    def forget(self, peer: str) -> None:
+        """Forget what was sent on a link that has ended."""
+        self._announced_terms.pop(peer, None)
 
     def build_store_report(self) -> StoreReport:
         """Return what this node knows about every member's store, including its own."""
@@ -187,6 +210,15 @@ class MessageFilter:
         ):
             return None
         return handler(peer, message)
+
+    def on_message_part(self, peer: str, seconds: float, *, is_last: bool) -> None:
+        """Count a part of a long message from the leader as a heartbeat. Its first part came ``seconds`` ago."""
+        if is_last:
+            self._timeouts.delays.transfers[peer].record(seconds)
+        elif peer == self._core.leader_id() and self.elections.permission is not CampaignPermission.LEADER:
+            self._timeouts.expect_delay(seconds)
+            self.elections.on_leader_contact()
+            self._core.reset_election_timer()
 
     def _record_store_reports(self, peer: str, message: RaftMessage) -> None:
         """Record what the message says about its sender's store and the other members' stores."""
@@ -274,6 +306,8 @@ class MessageFilter:
             flow.on_acknowledged(message["next_node_idx"])
         elif not message["reset"]:
             flow.on_still_receiving()
+            if flow.in_flight and flow.in_flight.last_index > self._core.raftCommitIndex:
+                self._timeouts.expect_delay(self._clock.monotonic() - flow.in_flight.sent_at)
         elif not flow.accept_rejection():
             message = message | {"reset": False}  # to the core, it is now only a sign of life
         if not self._members.has_accepted_store(peer):

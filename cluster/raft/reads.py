@@ -23,8 +23,9 @@ from functools import partial
 from typing import Any
 
 from cluster.raft.journal import Journal
-from cluster.raft.replica import RaftTiming, Replica
+from cluster.raft.replica import Replica
 from cluster.raft.store_identities import PeerStoreTracker
+from cluster.raft.timeouts import AdaptiveTimeouts
 from cluster.raft.wire import RaftMessage
 from cluster.runtime.clock import Clock, TimerHandle
 
@@ -99,11 +100,11 @@ class ReadIndexCoordinator:
         send_raw: Callable[[str, RaftMessage], bool],
         request_tick: Callable[[], None],
         clock: Clock,
-        timing: RaftTiming,
+        timeouts: AdaptiveTimeouts,
     ) -> None:
         self._core, self._journal, self._me, self._peers = core, journal, me, tuple(peers)
         self._members, self._leader, self._send_raw, self._request_tick = members, leader, send_raw, request_tick
-        self._clock, self._timing = clock, timing
+        self._clock, self._timeouts = clock, timeouts
         self._waiting: list[PendingRead] = []
         """On the leader: the reads for the next round."""
         self._round: LeadershipConfirmationRound | None = None
@@ -151,9 +152,9 @@ class ReadIndexCoordinator:
             try:
                 index = await answered
             except NotLeader:
-                if self._closed or self._clock.monotonic() + self._timing.heartbeat >= deadline:
+                if self._closed or self._clock.monotonic() + self._timeouts.configured.heartbeat >= deadline:
                     raise
-                await self._clock.sleep(self._timing.heartbeat)
+                await self._clock.sleep(self._timeouts.configured.heartbeat)
                 if not self._closed and self._refusal_count != refusal_count:
                     raise
             else:
@@ -204,7 +205,7 @@ class ReadIndexCoordinator:
         elif current is not None:
             if all(read.is_over for read in current.reads):
                 self._round = None
-            elif self._clock.monotonic() - current.sent_at >= 2 * self._timing.heartbeat:
+            elif self._clock.monotonic() - current.sent_at >= 2 * self._timeouts.heartbeat:
                 self._request_confirmations(current)
         elif (
             self._waiting and self._journal.get_term_at_index(self._core.raftCommitIndex) == self._core.raftCurrentTerm
@@ -289,7 +290,7 @@ class ReadIndexCoordinator:
             self._send_raw(peer, {"type": "index_answer", "id": message["id"], "index": index})
 
         if self._core.is_leader():
-            self._queue_read_for_confirmation(answer, self._clock.monotonic() + self._timing.election_max)
+            self._queue_read_for_confirmation(answer, self._clock.monotonic() + self._timeouts.election_max)
         else:
             answer(NotLeader(f"{self._me} is not the leader"))
 

@@ -3,7 +3,7 @@
 The library's roles, terms, vote rule, commit rule and the leader's reply handler are kept. These parts are replaced,
 because as released they lose acknowledged entries or can be made to:
 
-* **Replication.** The library pipelines and then jumps back on each acknowledgement. Here a peer has at most one append
+* **Replication.** The library pipelines and then jumps back on each acknowledgement. Here a peer usually has one append
   with entries in flight (flow_control.py); in between it gets empty appends. There is no chunked path and no
   snapshot path, so pickle is not needed.
 * **Apply.** Each committed entry goes to the state machine exactly once, by index. No-ops go there too, so that the
@@ -18,7 +18,6 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from enum import Enum, auto
 from typing import cast
 
@@ -30,13 +29,15 @@ from pysyncobj.transport import Transport
 from cluster.raft import pysyncobj_internals
 from cluster.raft.flow_control import AppendFlow
 from cluster.raft.journal import Journal
+from cluster.raft.timeouts import AdaptiveTimeouts, RaftTiming
 from cluster.raft.wire import COMMAND_BYTES_MAX, RaftMessage
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import Entropy
 
-ELECTION_MIN_SECONDS = 0.5
+APPLY_SLICE_SECONDS = 0.05
+"""A node that catches up applies entries for this long, and then reads and answers its peers' messages."""
 
 
 class Role(Enum):
@@ -52,35 +53,6 @@ _ROLE_BY_LIBRARY_STATE = {
     library._RAFT_STATE.CANDIDATE: Role.CANDIDATE,
     library._RAFT_STATE.LEADER: Role.LEADER,
 }
-
-
-@dataclass(frozen=True, slots=True)
-class RaftTiming:
-    """Holds the timing of Raft's heartbeats, elections and clock checks.
-
-    Values are in seconds unless the field's name says otherwise.
-    """
-
-    heartbeat: float = 0.05
-    election_min: float = ELECTION_MIN_SECONDS
-    election_max: float = 1.0
-    skew_max_us: int = 500_000
-    """A leader hands leadership over if its wall clock is more than this many microseconds from the median of the
-    members' clocks.
-    """
-    ahead_max_us: int = 2_000_000
-    """A follower refuses new entries whose timestamp is more than this many microseconds ahead of its own wall
-    clock.
-    """
-
-    @property
-    def idle_heartbeat_seconds(self) -> float:
-        """Return the seconds between heartbeats while the leader has nothing new to send.
-
-        Three such heartbeats fit into the shortest configured election timeout. They also fit into the default timeout,
-        because members get a new configuration file one by one, so some members may still use the default.
-        """
-        return max(self.heartbeat, min(self.election_min, ELECTION_MIN_SECONDS) / 3)
 
 
 class RaftMember(Node):
@@ -113,7 +85,7 @@ class Replica(SyncObj):
         transport: Transport,
         clock: Clock,
         entropy: Entropy,
-        timing: RaftTiming,
+        timeouts: AdaptiveTimeouts,
         apply: Callable[[int, int, bytes | None], object],
         is_ready_for: Callable[[int, bytes], bool],
         on_elected: Callable[[], None],
@@ -125,20 +97,22 @@ class Replica(SyncObj):
         for a new leadership before anything is applied under it, and `on_behind` for a peer that needs entries which
         the log no longer holds. An entry waits while `is_ready_for(index, payload)` returns False.
         """
-        self._journal, self._clock, self._entropy, self._timing = journal, clock, entropy, timing
+        self._journal, self._clock, self._entropy, self._timeouts = journal, clock, entropy, timeouts
         self._apply, self._is_ready_for, self._on_behind = apply, is_ready_for, on_behind
         self._flows: dict[str, AppendFlow] = {}
         self._sent_commit: dict[str, int] = {}
         """The commit index that was last sent to each peer."""
         self._beat_at = float("-inf")
-        self._applied = 1
+        self._applied, self._apply_until = 1, 0.0
+        self._is_slice_over = False
+        """A slice never ends before an entry with a callback, which the library would lose."""
         self._suspended = False
         self.may_campaign = False
         pysyncobj_internals.patch_pysyncobj(clock)
         super().__init__(
             RaftMember(me),
             [RaftMember(peer) for peer in peers],
-            conf=_build_library_config(timing, journal, on_elected),
+            conf=_build_library_config(timeouts.configured, journal, on_elected),
             transport=transport,
         )
         self._SyncObj__serializer = None  # snapshots never go through the library
@@ -146,7 +120,7 @@ class Replica(SyncObj):
     # --- replaced steps of the library --------------------------------------------------------------------------------
 
     def _SyncObj__doApplyCommand(self, command: bytes) -> object:
-        if self._suspended:
+        if self._suspended or self._is_slice_over:
             raise ApplySuspended
         index = self.raftLastApplied + 1
         if index <= self._applied:
@@ -160,6 +134,7 @@ class Replica(SyncObj):
             raise ApplySuspended
         result = self._apply(index, cast(int, self._journal.get_term_at_index(index)), payload)
         self._applied = index
+        self._is_slice_over = self._clock.monotonic() > self._apply_until and not self._SyncObj__commandsWaitingCommit
         return result
 
     def _SyncObj__applyLogEntries(self) -> bool:
@@ -167,6 +142,7 @@ class Replica(SyncObj):
 
         During a sync, a write of the state would have to wait, and would depend on data that is not durable yet.
         """
+        self._is_slice_over, self._apply_until = False, self._clock.monotonic() + APPLY_SLICE_SECONDS
         try:
             return not self._journal.is_writing and bool(super()._SyncObj__applyLogEntries())
         except ApplySuspended:
@@ -185,7 +161,7 @@ class Replica(SyncObj):
         Heartbeats are less frequent once all peers know that the whole log is committed.
         """
         is_quiet = all(self._sent_commit.get(peer) == self._journal.last_index for peer in self.list_connected_peers())
-        pause = self._timing.idle_heartbeat_seconds if is_quiet else self._timing.heartbeat
+        pause = self._timeouts.configured.idle_heartbeat_seconds if is_quiet else self._timeouts.heartbeat
         self._SyncObj__newAppendEntriesTime = self._beat_at + pause
 
     def _SyncObj__tryLogCompaction(self) -> None:
@@ -194,8 +170,9 @@ class Replica(SyncObj):
         """
 
     def _SyncObj__generateRaftTimeout(self) -> float:
-        spread = self._timing.election_max - self._timing.election_min
-        return self._timing.election_min + spread * self._entropy.random()
+        timeouts, is_following = self._timeouts, self._getLeader() is not None and not self.may_campaign
+        shortest, longest = timeouts.leader_silence if is_following else (timeouts.election_min, timeouts.election_max)
+        return shortest + (longest - shortest) * self._entropy.random()
 
     # --- replication --------------------------------------------------------------------------------------------------
 
@@ -250,7 +227,10 @@ class Replica(SyncObj):
     def _can_send_missing_entries(self, peer: str) -> bool:
         following = self._get_next_index(peer)
         reachable = self._journal.first_index < following <= self._journal.last_index
-        return reachable and self.get_append_flow(peer).in_flight is None
+        if not reachable or (flight := self.get_append_flow(peer).in_flight) is None:
+            return reachable
+        last, limit = self._journal.last_index, self._timeouts.entries_in_flight_max
+        return following <= flight.last_index < last <= self.match_index(peer) + limit
 
     def _get_next_index(self, peer: str) -> int:
         return min(self._SyncObj__raftNextIndex[RaftMember(peer)], self._journal.last_index + 1)
@@ -264,9 +244,9 @@ class Replica(SyncObj):
             self._on_behind(peer)
         flow = self.get_append_flow(peer)
         flight, previous = flow.in_flight, following - 1
-        if flight and not entries and flight.last_index >= journal.first_index:  # the log may have been cut since then
+        if flight and flight.last_index >= journal.first_index:  # the log may have been cut since then
             previous = flight.last_index
-        batch = flow.limit_batch(journal[following - journal.first_index :]) if entries else []
+        batch = flow.limit_batch(journal[previous + 1 - journal.first_index :]) if entries else []
         flow.on_sent(batch)
         message = {
             "type": "append_entries",
@@ -340,6 +320,15 @@ class Replica(SyncObj):
     def handle_filtered_message(self, peer: str, message: RaftMessage) -> None:
         """Pass the library a message that the message filter has accepted."""
         self._SyncObj__onMessageReceived(RaftMember(peer), message)
+
+    def record_sign_of_life(self, peer: str) -> None:
+        """Count ``peer`` towards the majority without which a leader steps down. This acknowledges nothing."""
+        self._SyncObj__lastResponseTime[RaftMember(peer)] = self._clock.monotonic()
+
+    def tick(self) -> None:
+        """Let the library campaign, commit, apply and send heartbeats, as far as that is due."""
+        self._SyncObj__conf.leaderFallbackTimeout = self._timeouts.election_max
+        self.doTick(0.0)
 
     def get_next_timer_deadline(self) -> float:
         """Return the monotonic time at which the next heartbeat or election is due if no message arrives."""

@@ -26,6 +26,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from cluster.raft.timeouts import AdaptiveTimeouts
 from cluster.runtime.clock import Clock
 
 PROBE_SECONDS, PROBE_SECONDS_MAX = 0.5, 0.75
@@ -75,13 +76,19 @@ class ClockSkewMonitor:
     """
 
     def __init__(
-        self, *, peers: Sequence[str], send_raw: Callable[[str, dict[str, Any]], bool], clock: Clock, limit_us: int
+        self,
+        *,
+        peers: Sequence[str],
+        send_raw: Callable[[str, dict[str, Any]], bool],
+        clock: Clock,
+        timeouts: AdaptiveTimeouts,
     ) -> None:
-        """Create the monitor. A clock counts as wrong if it is more than `limit_us` from the median.
+        """Create the monitor. A clock counts as wrong if it is more than `skew_max_us` from the median.
 
         `send_raw(peer, message)` sends without the message filter.
         """
-        self._peers, self._send_raw, self._clock, self._limit_us = tuple(peers), send_raw, clock, limit_us
+        self._peers, self._send_raw, self._clock = tuple(peers), send_raw, clock
+        self._timeouts, self._limit_us = timeouts, timeouts.configured.skew_max_us
         self._samples: dict[str, ClockSample] = {}
         self._asked_at: dict[str, float] = {}
         self._steady: dict[str, int] = {}
@@ -101,7 +108,11 @@ class ClockSkewMonitor:
         now = self._clock.uptime_us()
         error = max(0, now - message["at"]) // 2
         self._asked_at[peer] = min(message["at"], now) / 1_000_000
-        self._samples[peer] = ClockSample(message["wall_us"] + error - now, error, now)
+        self._timeouts.delays.round_trips[peer].record(2 * error / 1_000_000)
+        theirs, known = message["wall_us"] + error - now, self._samples.get(peer)
+        if known and error > max(known.error, self._limit_us) and abs(theirs - known.theirs) <= error + known.error:
+            theirs, error = known.theirs, known.error  # a late response confirms what is known more exactly
+        self._samples[peer] = ClockSample(theirs, error, now)
 
     def forget(self, peer: str) -> None:
         self._samples.pop(peer, None)
@@ -212,10 +223,11 @@ class ClockSkewMonitor:
             self._samples.clear()
             for peer in self._peers:
                 self.send_clock_probe(peer)
+        oldest = now - self._timeouts.stretch(CLOCK_SAMPLE_VALID_SECONDS) * 1_000_000
         return {
             peer: ClockOffset(sample.theirs - own_us, sample.error)
             for peer, sample in self._samples.items()
-            if now - sample.taken_at <= CLOCK_SAMPLE_VALID_SECONDS * 1_000_000
+            if sample.taken_at >= oldest
         }
 
 

@@ -5,9 +5,10 @@ frozen. Messages from peers wait here, in order. The core is not ticked, and it 
 messages that depend on the write under way (acknowledgements, votes, requests for votes) wait here too. So the core
 sees no difference between a slow sync and a fast sync, and is as safe as with a blocking barrier.
 
-The event loop keeps running. Links stay up, clocks are compared, and local reads and `/health` are answered. A leader
-goes on sending empty heartbeats, which cover only durable entries, but only for `election_min`. It then falls silent,
-so that the other members elect a leader that can write.
+The event loop keeps running. Links stay up, clocks are compared, and reads and `/health` are answered. A leader goes on
+sending empty heartbeats, which cover only durable entries, until its sync is *overdue*. It then falls silent, so that
+the other members elect a leader that can write. The waiting messages show how long the others took for the same entry,
+so a sync is not overdue while all disks are equally slow.
 
 Waiting messages belong to one link and are dropped when that link ends, because a message of an old link must never be
 answered on the next link.
@@ -15,6 +16,7 @@ answered on the next link.
 
 from __future__ import annotations
 
+import math
 from collections import Counter, deque
 from collections.abc import Callable
 
@@ -29,6 +31,13 @@ A peer that sends more loses its link, and starts again on a new link.
 """
 MESSAGE_OVERHEAD_BYTES = 256
 """Each waiting message counts as this many bytes, in addition to the size of its entries."""
+OVERDUE_FACTOR = 4
+"""A sync is overdue after the shortest election timeout and this many times what the other members took.
+
+An equal disk may take three times as long, when RocksDB also syncs a new log file and its directory.
+"""
+OVERDUE_SECONDS_MAX = 7.0
+"""A sync is overdue after this long even if no member is known to be faster."""
 
 
 class DiskStallBuffer:
@@ -38,6 +47,8 @@ class DiskStallBuffer:
         self,
         journal: Journal,
         *,
+        peer_count: int,
+        election_min: float,
         clock: Clock,
         send_raw: Callable[[str, RaftMessage], bool],
         reset: Callable[[str], None],
@@ -48,6 +59,9 @@ class DiskStallBuffer:
         self._outbound: deque[tuple[str, RaftMessage]] = deque()
         self._bytes: Counter[str] = Counter()
         self._since: float | None = None
+        self._peer_count, self._election_min = peer_count, election_min
+        self._faster_peers: set[str] = set()
+        self._others_took = math.inf
 
     @property
     def is_stalled(self) -> bool:
@@ -60,10 +74,31 @@ class DiskStallBuffer:
     def stall_seconds(self) -> float | None:
         """Return the seconds for which the node has been stalled by its disk, or None if it is not stalled."""
         if not self.is_stalled:
+            if self._since is not None:  # a blocking sync has ended the stall
+                self._forget_stall()
             return None
         if self._since is None:
             self._since = self._clock.monotonic()
         return self._clock.monotonic() - self._since
+
+    @property
+    def are_others_faster(self) -> bool:
+        """Return whether a majority of other members has been much faster than the sync under way."""
+        return (self.stall_seconds or 0.0) >= self._election_min + OVERDUE_FACTOR * self._others_took
+
+    @property
+    def is_overdue(self) -> bool:
+        """Return whether the sync under way has taken so long that nobody should wait for it."""
+        return self.are_others_faster or (self.stall_seconds or 0.0) >= max(self._election_min, OVERDUE_SECONDS_MAX)
+
+    def _compare_progress(self, peer: str, message: RaftMessage) -> None:
+        """Note when a waiting message shows that a majority has gone ahead without this node."""
+        journal = self._journal
+        if message.get("success") and message["next_node_idx"] > journal.last_index > journal.durable_index:
+            self._faster_peers.add(peer)
+        # A follower may have got its last entry late, so only the commit of a further one says how fast the others are.
+        if 2 * len(self._faster_peers) > self._peer_count + 1 or message.get("commit_index", 0) > journal.last_index:
+            self._others_took = min(self._others_took, self.stall_seconds or 0.0)
 
     def send_when_durable(self, peer: str, message: RaftMessage) -> RaftMessage | None:
         """Return ``message`` for immediate sending if the journal data that it depends on is durable.
@@ -90,6 +125,7 @@ class DiskStallBuffer:
             self._reset(peer)
         else:
             self._inbound.append((peer, message))
+            self._compare_progress(peer, message)
         return True
 
     def forget(self, peer: str) -> None:
@@ -108,12 +144,16 @@ class DiskStallBuffer:
         if not self._journal.begin_syncing_changes():
             return None
         inbound, self._inbound = self._inbound, deque()
-        self._since = None
+        self._forget_stall()
         self._bytes.clear()
         while self._outbound:
             peer, message = self._outbound.popleft()
             self._send_raw(peer, self._add_batch_number(message))
         return seconds, inbound
+
+    def _forget_stall(self) -> None:
+        self._since, self._others_took = None, math.inf
+        self._faster_peers.clear()
 
     def _add_batch_number(self, message: RaftMessage) -> RaftMessage:
         return message | {"b": self._journal.last_promise_batch_number}

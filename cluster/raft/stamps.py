@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from cluster.raft.interfaces import EntryQueue, LogTimeProvider
 from cluster.raft.journal import Journal
-from cluster.raft.replica import RaftTiming, Replica, extract_entry_payload
+from cluster.raft.replica import Replica, extract_entry_payload
 from cluster.raft.skew import ClockJump, ClockSkewMonitor
 from cluster.raft.store_identities import PeerStoreTracker
+from cluster.raft.timeouts import RaftTiming
 from cluster.runtime.clock import Clock
 from swoosh.hlc import duration_text
 

@@ -11,7 +11,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from cluster.raft.journal import Journal
-from cluster.raft.replica import RaftTiming, Replica
+from cluster.raft.replica import Replica
+from cluster.raft.timeouts import AdaptiveTimeouts
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 
 
@@ -34,10 +35,10 @@ class LeadershipTransfer:
         successors: Callable[[], list[str]],
         request_tick: Callable[[], None],
         clock: Clock,
-        timing: RaftTiming,
+        timeouts: AdaptiveTimeouts,
     ) -> None:
         self._core, self._journal, self._successors, self._request_tick = core, journal, successors, request_tick
-        self._clock, self._timing = clock, timing
+        self._clock, self._timeouts = clock, timeouts
         self._attempt: _TransferAttempt | None = None
 
     @property
@@ -64,7 +65,7 @@ class LeadershipTransfer:
 
     def start(self, to: str | None = None, over: asyncio.Future[None] | None = None) -> _TransferAttempt:
         """Start a transfer of leadership at the next tick. The future `over` is resolved when the attempt ends."""
-        self._attempt = _TransferAttempt(to, self._clock.monotonic() + self._timing.election_max, over)
+        self._attempt = _TransferAttempt(to, self._clock.monotonic() + self._timeouts.election_max, over)
         return self._attempt
 
     def stop(self) -> None:

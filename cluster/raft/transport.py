@@ -32,6 +32,7 @@ from pysyncobj.transport import Transport
 from cluster.network.seen_addresses import SeenAddresses
 from cluster.raft import wire
 from cluster.raft.interfaces import MessageReceiver, OutboundFilter, PeerLinkStatus
+from cluster.raft.timeouts import AdaptiveTimeouts, RaftTiming
 from cluster.raft.wire import PeerHello, RaftMessage, WireError
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, TimerHandle, wait_for_future_or_deadline
@@ -100,6 +101,8 @@ class PeerTransport(Transport):
         super().__init__(None, None, ())
         self.me = me
         self.clock = clock
+        self.timeouts = AdaptiveTimeouts(RaftTiming(), clock)
+        """Stretches the timeouts of links. Raft replaces it with its own."""
         self.refused: Counter[LinkRefusalReason] = Counter()
         self._addresses, self._seen, self._peers = peers, seen, tuple(peers)
         self._context = context
@@ -258,13 +261,14 @@ class PeerTransport(Transport):
                 lambda: link, ip, port, ssl=self._context, server_hostname=str(self.me._replace(node=peer))
             )
         )
+        seconds = self.timeouts.stretch(CONNECT_TIMEOUT_SECONDS)
         try:  # a host that is gone never answers, and the kernel would wait for minutes
-            await wait_for_future_or_deadline(self.clock, self.clock.monotonic() + CONNECT_TIMEOUT_SECONDS, attempt)
+            await wait_for_future_or_deadline(self.clock, self.clock.monotonic() + seconds, attempt)
         finally:
             attempt.cancel()
             await asyncio.wait([attempt])
         if attempt.cancelled():
-            return f"{place} did not answer within {CONNECT_TIMEOUT_SECONDS} s"
+            return f"{place} did not answer within {seconds:.1f} s"
         try:
             attempt.result()
         except ssl.SSLCertVerificationError as error:
@@ -382,7 +386,7 @@ class PeerConnection(asyncio.Protocol):
         self._owner = owner
         self._dialled = dialled
         self._frames = wire.FrameReader()
-        self._heard_at = owner.clock.monotonic()
+        self._heard_at = self._frame_began_at = owner.clock.monotonic()
         self._timer: TimerHandle | None = None
         self._unfinished_timer: TimerHandle | None = None
         self._transport: asyncio.Transport | None = None
@@ -429,7 +433,7 @@ class PeerConnection(asyncio.Protocol):
     def _handle_received_frames(self, data: bytes) -> None:
         if self.stage is HandshakeStage.UP:
             self._record_activity()
-        delivered = 0
+        delivered, was_unfinished = 0, self._frames.has_unfinished_frame
         try:
             for document in self._frames.feed_and_yield_frames(data):
                 delivered += self._handle_frame(document)
@@ -439,6 +443,11 @@ class PeerConnection(asyncio.Protocol):
             self.close(
                 str(error), LinkRefusalReason.HELLO if self.stage is HandshakeStage.HELLO else LinkRefusalReason.MESSAGE
             )
+        if was_unfinished and self.stage is HandshakeStage.UP and not self.closed:
+            owner, seconds = self._owner, self._heard_at - self._frame_began_at
+            owner.call_receiver_or_exit(owner.guard.on_message_part, self.peer, seconds, is_last=bool(delivered))
+        if delivered or not was_unfinished:
+            self._frame_began_at = self._heard_at
         if delivered:
             self._owner.call_receiver_or_exit(self._owner.receiver.on_message_batch_end)
         if self._unfinished_timer is None and self._frames.has_unfinished_frame:
@@ -522,7 +531,7 @@ class PeerConnection(asyncio.Protocol):
 
     def _close_if_silent(self) -> None:
         silence = self._owner.clock.monotonic() - self._heard_at
-        if silence >= LINK_IDLE_TIMEOUT_SECONDS:
+        if silence >= self._owner.timeouts.stretch(LINK_IDLE_TIMEOUT_SECONDS):
             return self.close(f"nothing received for {silence:.1f} s")
         self._timer = self._owner.clock.call_later(
             max(LINK_IDLE_TIMEOUT_SECONDS - silence, IDLE_CHECK_SECONDS), self._close_if_silent

@@ -26,6 +26,11 @@ def sleep_blocking(seconds: float) -> None:
     time.sleep(seconds)
 
 
+def read_cpu_seconds() -> float:
+    """Return the processor time that this process has used."""
+    return time.process_time()
+
+
 class TimerHandle(Protocol):
     """Represents a pending timer that can be cancelled."""
 

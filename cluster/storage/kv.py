@@ -22,7 +22,7 @@ import fcntl
 import os
 import re
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from enum import StrEnum
 from itertools import pairwise
 from pathlib import Path
@@ -35,7 +35,6 @@ from rocksdict import (
     BlockBasedOptions,
     BottommostLevelCompaction,
     Cache,
-    Checkpoint,
     CompactOptions,
     DbClosedError,
     DBRecoveryMode,
@@ -46,14 +45,17 @@ from rocksdict import (
 )
 
 from cluster.runtime import exits, system
+from cluster.runtime.clock import sleep_blocking
 from cluster.runtime.durable import open_and_sync_path, replace_file_atomically
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.paths import exists, glob
 from cluster.runtime.process import lower_thread_priority
 from cluster.security import owners
 from cluster.storage import endless_records
+from cluster.storage.linked_files import LinkedFiles, link_store_files
 
 _MIB = 1 << 20
+_FLUSH_POLL_SECONDS = 0.02
 _BLOCK_CACHE_BYTES = 16 * _MIB
 """All families share this cache. By default each has 32 MiB, which a pass over all projects or records fills."""
 _MANIFEST_BYTES_MAX = 4 * _MIB
@@ -281,18 +283,44 @@ class RocksKeyValue:
             self._exit_on_error("write", error)
 
     def flush(self) -> None:
-        """Write everything held in memory to table files and make it durable."""
+        """Write everything held in memory to table files and make it durable.
+
+        All families begin at once. Otherwise each would start a new write-ahead log, which triples the next sync.
+        """
         try:
             for table in self._tables.values():
-                table.flush()
+                table.flush(wait=False)
+            for table in self._tables.values():
+                while table.property_int_value("rocksdb.num-immutable-mem-table"):
+                    if self._db.property_int_value("rocksdb.background-errors"):
+                        table.flush()  # this raises the error
+                    sleep_blocking(_FLUSH_POLL_SECONDS)
             system.flush_drive_cache(self.path)
         except Exception as error:
             self._exit_on_error("flush", error)
 
     def create_checkpoint(self, path: Path) -> None:
         """Make an openable copy of the store at `path`, which must not exist."""
+        self.complete_checkpoint(self.begin_checkpoint(path))
+
+    def begin_checkpoint(self, path: Path) -> LinkedFiles:
+        """Fix the content of a checkpoint at `path`, without waiting for the disk."""
         try:
-            Checkpoint(self._db).create_checkpoint(str(path))
+            return link_store_files(self.path, path)
+        except Exception as error:
+            self._exit_on_error("checkpoint", error)
+
+    def complete_checkpoint(self, files: LinkedFiles) -> None:
+        """Make a checkpoint independent of the store, and durable. This may run in a thread, beside writes."""
+        try:
+            files.detach_growing_files()
+            needed = _list_needed_table_files(files.path)
+            for file in glob(files.path, "*"):
+                if file.suffix == ".sst" and file.name not in needed:  # a compaction was still writing it
+                    file.unlink()
+                elif file.stat().st_nlink == 1:  # RocksDB has synced the others
+                    sync_file(file)
+            sync_directory(files.path)
         except Exception as error:
             self._exit_on_error("checkpoint", error)
 
@@ -437,6 +465,16 @@ class RocksKeyValue:
         _exit_unless_rocksdb_or_os_error(self.path, error)
         code = ExitCode.DAMAGED if _is_corruption_error(error) else ExitCode.DISK
         exits.exit_fatally(code, f"store {operation} failed", path=str(self.path), error=str(error))
+
+
+def _list_needed_table_files(path: Path) -> set[str]:
+    """Return the table files that a store's MANIFEST names. RocksDB raises an exception if one is missing."""
+    options = _build_options(create=False)
+    options.set_max_open_files(20)  # otherwise it would read the index of every table
+    families = {family.value: options for family in ColumnFamily}
+    access = AccessType.read_only(error_if_log_file_exist=False)
+    with closing(Rdict(str(path), options, column_families=families, access_type=access)) as database:
+        return {file["name"].lstrip("/") for file in database.live_files()}
 
 
 def _build_options(create: bool) -> Options:

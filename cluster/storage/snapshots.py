@@ -7,7 +7,7 @@ changes a table file after writing it, so the files of a checkpoint stay the sam
 The manifest must describe exactly the state in the checkpoint, so no entry may be applied between writing the
 description and making the links. Both happen on the event loop, without an await between them, in a few milliseconds. A
 thread does the slow work before and after: first it flushes memory to table files, which changes nothing that can be
-read; afterwards it syncs the manifest and removes old snapshots, whose files no longer change. If the snapshots are on
+read; afterwards it syncs the snapshot and removes old snapshots, whose files no longer change. If the snapshots are on
 another file system than the store, it also copies the files there. The thread neither reads nor writes state.
 ``wait_until_idle`` waits for it, so that the store is not closed while it works.
 
@@ -37,6 +37,7 @@ from cluster.runtime.paths import exists, glob, is_dir
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from cluster.storage import kv
 from cluster.storage.kv import KeyValue, MemoryKeyValue, RocksKeyValue
+from cluster.storage.linked_files import LinkedFiles
 from cluster.storage.snapshot_install import SnapshotFile, hash_file, read_file_chunk
 from cluster.storage.snapshot_turns import SINGLE_MEMBER_SCHEDULE, SnapshotSchedule
 from cluster.storage.store import Store
@@ -342,8 +343,8 @@ class DiskSnapshotStorage:
     def __init__(self, root: Path) -> None:
         self._root = root
         self._working: asyncio.Future[None] | None = None
-        self._staged: Path | None = None
-        """The newest checkpoint, as long as it must be copied to its place."""
+        self._staged: tuple[RocksKeyValue, LinkedFiles] | None = None
+        """The newest checkpoint, until it is completed and moved to its place."""
         self._digests: dict[tuple[int, int, int], str] = {}
         """The digests of files, by inode, size and time of change. Most files of a snapshot are in the next one too."""
         root.mkdir(parents=True, exist_ok=True)
@@ -371,19 +372,9 @@ class DiskSnapshotStorage:
         await self._run_in_thread(lambda: shutil.rmtree(store.staging, ignore_errors=True))  # a killed node left it
 
     def create_checkpoint(self, store: KeyValue, index: int) -> None:
-        """Create the snapshot at the log index ``index`` as a RocksDB checkpoint, which consists of hard links to the
-        store's files.
-
-        If the snapshots are on another file system than the store, `complete_snapshot` copies the files there later.
-        RocksDB could copy them itself, but the whole node would have to wait for that.
-        """
+        """Fix the content of the snapshot at the log index ``index``. `complete_snapshot` does the slow work."""
         assert isinstance(store, RocksKeyValue)
-        self._root.mkdir(parents=True, exist_ok=True)
-        store.create_checkpoint(store.staging)
-        try:
-            store.staging.rename(self.get_snapshot_path(index))
-        except OSError:
-            self._staged = store.staging
+        self._staged = store, store.begin_checkpoint(store.staging)
 
     async def complete_snapshot(self, manifest: SnapshotManifest, drop: list[int]) -> None:
         """Write the ``manifest`` that completes a new snapshot, sync the snapshot, and remove the old snapshots at
@@ -440,11 +431,10 @@ class DiskSnapshotStorage:
         path = self.get_snapshot_path(manifest.last_applied_index)
         try:
             if self._staged is not None:
-                path.mkdir()
-                for file in self._staged.iterdir():
-                    kv.sync_file(Path(shutil.copyfile(file, path / file.name)))
-                shutil.rmtree(self._staged)
-                self._staged = None
+                (store, files), self._staged = self._staged, None
+                store.complete_checkpoint(files)
+                self._root.mkdir(parents=True, exist_ok=True)
+                _move_directory(files.path, path)
             kv.replace_file_durably(path / MANIFEST_FILE_NAME, snapshot.encode(manifest))
             kv.sync_directory(self._root)
             for index in drop:
@@ -453,6 +443,17 @@ class DiskSnapshotStorage:
                 shutil.rmtree(self.get_snapshot_path(index), ignore_errors=True)
         except OSError as error:
             exits.exit_fatally(ExitCode.DISK, "a snapshot cannot be written", path=str(path), error=str(error))
+
+
+def _move_directory(source: Path, target: Path) -> None:
+    """Move a directory of synced files. Copy them if the target is on another file system."""
+    try:
+        source.rename(target)
+    except OSError:
+        target.mkdir()
+        for file in source.iterdir():
+            kv.sync_file(Path(shutil.copyfile(file, target / file.name)))
+        shutil.rmtree(source)
 
 
 class MemorySnapshotStorage:

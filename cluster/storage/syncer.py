@@ -34,6 +34,8 @@ SyncedWrite = Callable[[], None]
 class BlockingSyncer:
     """Runs each write at once in the caller's thread, for tools and tests that have no event loop."""
 
+    last_write_seconds = 0.0
+
     def start_write(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
         write()
         return True
@@ -60,6 +62,7 @@ class ThreadSyncer:
         self.on_synced: Callable[[float], None] = lambda seconds: None
         """This is called in the writer thread with the seconds that each write took."""
         self._write: SyncedWrite | None = None
+        self.last_write_seconds = 0.0
         self._error: BaseException | None = None
         self._wake: Callable[[], object] = lambda: None
         self._threads = [
@@ -117,7 +120,8 @@ class ThreadSyncer:
                 write()
             except BaseException as error:  # raised again in the caller's thread
                 self._error = error
-            self.on_synced(self._clock.monotonic() - began)
+            self.last_write_seconds = self._clock.monotonic() - began
+            self.on_synced(self.last_write_seconds)
             self._done.release()
             self._wake()
 
@@ -152,10 +156,10 @@ class MemorySyncer:
         self._clock, self._seconds = clock, seconds
         self._write: SyncedWrite | None = None
         self._finished: Callable[[], None] = lambda: None
-        self._hangs = False
+        self._hangs, self.last_write_seconds = False, 0.0
 
     def start_write(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
-        seconds = self._seconds()
+        seconds = self.last_write_seconds = self._seconds()
         if seconds <= QUICK_SYNC_SECONDS:
             write()
             return True

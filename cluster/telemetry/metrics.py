@@ -111,6 +111,7 @@ class Gauges(NamedTuple):
     degraded_projects: int = 0
     projects_without_runner: int = 0
     broken_links: Mapping[tuple[str, str], bool] = {}
+    slow_parts: Mapping[tuple[str, str], float] = {}
 
 
 class BoardGauges(NamedTuple):
@@ -359,6 +360,8 @@ def _build_node_metrics(now: Gauges) -> Iterator[Metric]:
     yield _build_metric_family("swoosh_raft_peer_lag", "Log entries that the peer lacks, on the leader", ("peer",), lag)
     broken = "1 for each link that is down although both its ends run"
     yield _build_metric_family("swoosh_raft_link_broken", broken, ("member", "peer"), now.broken_links)
+    slow = "Usual delay of this node's disk, processor or link to a peer, while that is slow"
+    yield _build_metric_family("swoosh_slow_part_seconds", slow, ("part", "peer"), now.slow_parts)
     forwardable = "1 while this node could forward proposals to the connected peer"
     yield _build_metric_family("swoosh_peer_forwardable", forwardable, ("peer",), now.peers_forwardable)
     differ = "Connected peers on which this setting has another value than on this node"

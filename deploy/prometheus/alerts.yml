@@ -75,6 +75,15 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} takes more than half a second to sync.
           runbook: docs/troubleshooting.md#a-disk-is-slow-or-full
+      - alert: SwooshNodeSlow
+        expr: max_over_time(swoosh_slow_part_seconds[1m]) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The {{ $labels.part }} of {{ $labels.instance }}{{ with $labels.peer }} to {{ . }}{{ end }} is slow:
+            it causes delays of {{ $value | humanizeDuration }}.
+          runbook: docs/troubleshooting.md#a-disk-is-slow-or-full
       - alert: SwooshCertificateExpires
         expr: swoosh_certificate_left_seconds < 2592000
         labels: {severity: warning}

@@ -2,11 +2,13 @@
 
 A dead machine sends no reset, so it looks like a slow request. A short timeout would end both. Instead, a request that
 takes long is accompanied by probes, which any running node answers at once. All requests at an endpoint share them.
+While responses are slow, probes begin later and may take longer, so that a slow node is neither burdened nor left.
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -58,6 +60,7 @@ class EndpointOrder:
 
     def __init__(self, urls: Iterable[str], get: Callable[[str, float], Awaitable[object]] | None) -> None:
         self.urls, self._get = list(urls), get
+        self._response_seconds = deque([0.0], maxlen=2)
         self._open: dict[tuple[str, asyncio.AbstractEventLoop], _OpenRequests] = {}
         """The loop is part of the key, since a forked process inherits the requests of its parent."""
 
@@ -74,10 +77,12 @@ class EndpointOrder:
         loop, limit = asyncio.get_running_loop(), asyncio.timeout(None)
         requests = self._open.setdefault((endpoint, loop), _OpenRequests())
         requests.limits.add(limit)
-        timer = loop.call_later(PROBE_INTERVAL_SECONDS, self._mark_overdue, endpoint, requests, limit)
+        began, overdue_after = loop.time(), max(PROBE_INTERVAL_SECONDS, 2 * min(self._response_seconds))
+        timer = loop.call_later(overdue_after, self._mark_overdue, endpoint, requests, limit)
         try:
             async with limit:
                 yield
+            self._response_seconds.append(loop.time() - began)
         except TimeoutError:
             if not limit.expired():
                 raise
@@ -111,9 +116,10 @@ class EndpointOrder:
 
     async def _probe(self, endpoint: str) -> _ProbeResult:
         assert self._get is not None
+        seconds = max(PROBE_TIMEOUT_SECONDS, 2 * min(self._response_seconds))
         try:
-            async with asyncio.timeout(PROBE_TIMEOUT_SECONDS):
-                await self._get(endpoint + PROBE_PATH, 2 * PROBE_TIMEOUT_SECONDS)
+            async with asyncio.timeout(seconds):
+                await self._get(endpoint + PROBE_PATH, 2 * seconds)
         except TimeoutError:
             return _ProbeResult.SILENT
         except (RequestNotSent, ResponseLost):

@@ -26,6 +26,7 @@ from cluster.node.health import ServingAbility
 from cluster.node.leader_work import LeaderBackgroundWork
 from cluster.node.refusal_log import RefusalLog
 from cluster.node.reminders import Reminders
+from cluster.node.slow_parts import SlowPartFinder
 from cluster.proposals.admission import AdmissionChecker
 from cluster.proposals.batch_limit import ConcurrentBatchLimiter
 from cluster.proposals.project_quota import ProjectQuota
@@ -38,6 +39,7 @@ from cluster.providers.provider import NodeSigner
 from cluster.providers.time_observer import TimeObserver
 from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS, WhooshSettings
 from cluster.raft.driver import PeerStatus, Role
+from cluster.raft.timeouts import AdaptiveTimeouts, RaftTiming
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.security.node_key import NodeKey
 from cluster.shhh.policy import BUILT_IN, SecretPolicy
@@ -166,6 +168,7 @@ class Desk:
         self.greetings = SimpleNamespace(is_removed=False)
         self.member_change = SimpleNamespace(build_status=lambda: None)
         self.raft = FakeRaft(self)
+        self.slow_parts = SlowPartFinder(self.raft.timeouts.delays, lambda: ("n2", "n3"), dict, self.clock)
         self.disk = SimpleNamespace(problem=None, free_bytes=1 << 40)
         self.leader_work = LeaderBackgroundWork(self.clock, asyncio.create_task, dict, boots_default=False)
         self.disk_space = DiskSpaceForecaster(self.clock, min_free_bytes=0)
@@ -202,6 +205,8 @@ class Desk:
 
     def find_overload_refusal(self, caller: str) -> Unavailable | None:
         return self.crowded
+
+    starvation_limit = None
 
     def set_unread_request_count(self, requests: int) -> None:
         """Each item is an entry of its own here."""
@@ -411,6 +416,7 @@ class FakeRaft:
         self.are_clocks_in_agreement, self.clock_problem, self.log_ahead_of_clock_us = True, None, 0
         self.suspended: str | None = None
         self.disk_stall_seconds: float | None = None
+        self.timeouts = AdaptiveTimeouts(RaftTiming(), desk.clock)
         self.down: set[str] = set()
         self.first_index = 1
         self.retention = SimpleNamespace(list_active_leases=dict)

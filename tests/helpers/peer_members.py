@@ -101,6 +101,9 @@ class Notes:
     def on_message_batch_end(self) -> None:
         self._note("read")
 
+    def on_message_part(self, peer_id: str, seconds: float, *, is_last: bool) -> None:
+        pass
+
     def report_unfinished_message(self, peer_id: str) -> None:
         self.unfinished.append(peer_id)
         self._changed.set()

@@ -32,6 +32,7 @@ from cluster.node.forwarder import (
 from cluster.proposals.ranks import extract_signer_and_project
 from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.providers.hmmm_votes import Tally
+from cluster.raft.timeouts import AdaptiveTimeouts, RaftTiming
 from cluster.runtime.clock import ManualClock, SystemClock
 from swoosh import limits
 from swoosh.entry import Item, ProposalItem, SignedBatchItem, count_proposals_and_facts, pack_items, unpack_items
@@ -150,7 +151,11 @@ def forwarder(line: Line, clock: ManualClock, monkeypatch: pytest.MonkeyPatch) -
         return signer or f"caller {next(callers)}", project
 
     monkeypatch.setattr("cluster.node.forwarder.extract_signer_and_project", whose)
-    return LeaderForwarder(line, clock)
+    return create_forwarder(line, clock)
+
+
+def create_forwarder(peers, clock):
+    return LeaderForwarder(peers, clock, AdaptiveTimeouts(RaftTiming(), clock))
 
 
 async def wake(clock: ManualClock) -> None:
@@ -556,14 +561,14 @@ class Leader(Desk):
 async def test_a_proposal_is_forwarded_over_mutual_tls(papers: Papers) -> None:
     leader, clock = Leader(), SystemClock()
     async with reached(leader, papers) as way:
-        forwarder = LeaderForwarder(way, clock)
+        forwarder = create_forwarder(way, clock)
         for name in ("a", "b"):  # the second goes over the connection of the first
             [answer] = await forwarder.submit("n2", [item(name)], clock.monotonic() + 20)
             assert answer == accepted(name.encode())
         unreachable = await forwarder.submit("n3", [item("c")], clock.monotonic() + 20)
         assert verdicts(unreachable) == [(Code.NO_LEADER, False)]
         assert leader.asked == [([b"a"], False), ([b"b"], False)]
-    assert verdicts(await LeaderForwarder(way, clock).submit("n2", [item("d")], clock.monotonic() + 1)) == [
+    assert verdicts(await create_forwarder(way, clock).submit("n2", [item("d")], clock.monotonic() + 1)) == [
         (Code.NO_LEADER, False)
     ]
 
@@ -580,7 +585,7 @@ async def test_callers_that_wait_for_their_turn_do_not_hold_up_others(papers: Pa
 
     leader, clock, turn = Busy(), SystemClock(), asyncio.Event()
     async with reached(leader, papers) as way:
-        forwarder, until = LeaderForwarder(way, clock), clock.monotonic() + 20
+        forwarder, until = create_forwarder(way, clock), clock.monotonic() + 20
         waiting = [asyncio.ensure_future(forwarder.submit("n2", [item("a")], until, in_turn=True)) for _ in range(20)]
         await asyncio.sleep(0)
         assert await forwarder.submit("n2", [item("b")], until) == [accepted(b"b")]
@@ -602,7 +607,7 @@ async def test_nothing_is_sent_to_a_leader_with_another_certificate(papers: Pape
     del tmp_path
     leader, clock = Leader(), SystemClock()
     async with reached(leader, papers, at="n3") as way:
-        answers = await LeaderForwarder(way, clock).submit("n3", [item("a")], clock.monotonic() + 20)
+        answers = await create_forwarder(way, clock).submit("n3", [item("a")], clock.monotonic() + 20)
         assert verdicts(answers) == [(Code.NO_LEADER, False)] and leader.asked == []
 
 
@@ -617,7 +622,7 @@ async def test_a_vote_and_the_list_of_votes_are_forwarded_over_mutual_tls(papers
     desk, clock = Desk(), SystemClock()
     desk.elect()
     async with reached(desk, papers) as way:
-        forwarder = LeaderForwarder(way, clock)
+        forwarder = create_forwarder(way, clock)
         vote = ballot(desk, "ed")
         taken = [
             await forwarder.forward_vote_and_fetch_tally("n2", "default", each, clock.monotonic() + 20)

@@ -137,6 +137,8 @@ def test_a_follower_behind_the_cut_installs_the_snapshot_of_another_follower() -
         leader = group.leading()
         (donor,) = (host for host in group.live() if host is not leader)
         follower.start()
+        group.run(0.001)
+        group.mend(follower.name, donor.name)  # otherwise the leader may be the only one that it reaches yet
         group.run_until(lambda: donor.node.donor.active_download is not None)
         assert leader.node.donor.active_download is None
         back(group, follower)

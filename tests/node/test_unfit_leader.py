@@ -17,6 +17,10 @@ from tests.helpers.group import Group, accepted
 
 LIFE_MS = 600_000
 SOURCES = {"sources": ["ucxl://a"]}
+NOT_SLOW: Any = {
+    "slow_parts": SimpleNamespace(on_elected=lambda: None, choose_faster_member=lambda _: None),
+    "are_other_disks_faster": lambda: False,
+}
 ALL_REACHED: Any = SimpleNamespace(find_better_leaders=list, list_members_with_low_disk=list)
 
 
@@ -89,7 +93,7 @@ def test_a_leader_is_patient_only_while_an_outage_lasts() -> None:
     gate: Any = SimpleNamespace(is_active=lambda: licensed)
     disk: Any = SimpleNamespace(is_low=False, is_stalled=False)
     provider: Any = SimpleNamespace(name="license", problem="the authority does not answer")
-    unfit = LeaderFitnessMonitor("n1", disk, gate, lambda: [provider], ALL_REACHED, clock)
+    unfit = LeaderFitnessMonitor("n1", disk, gate, lambda: [provider], ALL_REACHED, clock, **NOT_SLOW)
 
     def led_for() -> float:
         began = clock.monotonic()
@@ -109,7 +113,7 @@ def test_the_next_member_is_asked_if_one_cannot_take_over() -> None:
     clock = ManualClock()
     disk: Any = SimpleNamespace(is_low=True, is_stalled=False)
     gate: Any = SimpleNamespace(is_active=lambda: True)
-    unfit = LeaderFitnessMonitor("n1", disk, gate, list, ALL_REACHED, clock)
+    unfit = LeaderFitnessMonitor("n1", disk, gate, list, ALL_REACHED, clock, **NOT_SLOW)
     unfit.on_elected()
     asked = []
     for _ in range(3):

@@ -73,24 +73,9 @@ def test_a_leader_with_a_stalled_disk_answers_local_reads_and_refuses_proposals(
     assert old.stopped is not None and old.stopped.code is ExitCode.DISK
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("slow", [1, 3])
-def test_a_leader_with_slow_syncs_hands_over_but_not_again_and_again(group: Group, leader: NodeHost, slow: int) -> None:
-    """Each sync ends before the others would elect another leader."""
-    terms = [leader.raft.term]
-    for host in [leader, *group.others(leader)][:slow]:
-        host.sync_seconds = always(0.7)
-    for number in range(100):
-        _ = group.ask(leader.name, group.create(f"p{number}"))
-        group.run(0.5)
-        terms.append(group.highest_term())
-    assert terms[0] < terms[50] == terms[100]
-    assert slow > 1 or not leader.is_leader()
-
-
 def test_an_ordinary_sync_is_no_trouble() -> None:
     stalls = iter((0.01, 0.3))
-    disk = DiskMonitor(lambda: next(stalls), lambda: 1 << 40, min_free_bytes=1, stall_timeout=1.0)
+    disk = DiskMonitor(lambda: next(stalls), lambda: 1 << 40, min_free_bytes=1, is_sync_overdue=lambda: False)
     assert disk.problem is None
     assert disk.problem == "stalled: disk; a sync has taken 0.3 s so far"
 

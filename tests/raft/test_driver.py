@@ -154,7 +154,7 @@ def test_a_long_replay_pauses_for_other_tasks() -> None:
         seen: list[int] = []
         group.loop.call_soon(lambda: seen.append(alone.machine.applied))
         group.run(0.0)
-        assert seen == [driver.REPLAY_ENTRIES_PER_SLICE]
+        assert seen == [driver.ENTRIES_PER_SLICE]
         alone.run(alone.raft.request_tick)  # somebody asks for a read meanwhile
         group.run_until(lambda: alone.machine.applied >= 200)
 

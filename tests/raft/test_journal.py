@@ -67,8 +67,13 @@ def disk() -> Disk:
 # --- what survives ----------------------------------------------------------------------------------------------------
 
 
-def test_a_vote_is_durable_when_it_is_cast(disk: Disk) -> None:
-    disk.open().setCurrentTerm(3, "n2")
+def test_a_vote_is_durable_after_one_sync_with_its_term(disk: Disk) -> None:
+    journal = disk.open()
+    before = journal.last_promise_batch_number
+    journal.setCurrentTerm(3, None)
+    journal.setCurrentTerm(3, "n2")
+    assert journal.begin_syncing_changes()
+    assert journal.last_promise_batch_number == before + 1
     disk.crash()
     journal = disk.open()
     assert (journal.getCurrentTerm(), journal.getVotedForNodeId()) == (3, "n2")
@@ -101,6 +106,7 @@ def test_the_commit_index_never_goes_back_and_never_points_beyond_the_log(disk: 
     journal.setRaftCommitIndex(3)
     assert journal.highest_commit_index == 5
     journal.setCurrentTerm(2, None)
+    journal.sync_changes_blocking()
     assert disk.open().getRaftCommitIndex() == 5
     assert Disk().open().getRaftCommitIndex() == 1
 
@@ -111,6 +117,7 @@ def test_each_start_counts_a_boot_and_each_barrier_with_a_promise_a_batch(disk: 
     journal.force_sync()
     assert journal.last_promise_batch_number == 1, "nothing is promised, nothing to count"
     journal.setCurrentTerm(1, None)
+    journal.sync_changes_blocking()
     assert journal.last_promise_batch_number == 2
     assert disk.witness.read() == SyncMark(b"0123456789abcdef", 2)
     assert disk.open().start_count == 2
@@ -293,8 +300,9 @@ def test_a_kill_during_a_barrier_keeps_what_was_or_all_that_is_new(disk: Disk, p
         raise FatalExit(ExitCode.BUG, "kill", {})
 
     exits.arm_failpoint(place, 1, die)
+    journal.setCurrentTerm(4, "n1")
     with pytest.raises(FatalExit):
-        journal.setCurrentTerm(4, "n1")
+        journal.sync_changes_blocking()
     disk.crash()
     again = disk.open()
     first, last, term = (1, 40, 0) if place.endswith("before") else (31, 41, 4)

@@ -281,7 +281,7 @@ def asking(group: Cluster) -> tuple[OurHost, dict[str, Any]]:
     for name in group.names[1:]:
         group.hold(name, candidate.name)
     candidate.raft._core.set_election_deadline(0.0)
-    group.run(0.1)
+    group.run_until(lambda: candidate.raft._guard.elections._round == 1)
     assert not candidate.is_leader() and candidate.term() == 0
     return candidate, {"type": "pv_ok", "r": candidate.raft._guard.elections._round}
 

@@ -10,7 +10,7 @@ import pytest
 
 from cluster.raft import journal
 from cluster.raft.driver import NoQuorum, NotLeader
-from cluster.raft.replica import RaftTiming
+from cluster.raft.timeouts import RaftTiming
 from tests.helpers.raft_group import Cluster, OurHost
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from cluster.raft.skew import CLOCK_SAMPLE_VALID_SECONDS, ClockSkewMonitor
+from cluster.raft.timeouts import AdaptiveTimeouts, RaftTiming
 from cluster.runtime.clock import ManualClock
 
 LIMIT_US = 500_000
@@ -19,7 +20,12 @@ class Asker:
         self.clock = ManualClock()
         self.asked: list[dict[str, Any]] = []
         self.peers = [f"n{number}" for number in range(len(ahead_us))]
-        self.skew = ClockSkewMonitor(peers=self.peers, send_raw=self.send, clock=self.clock, limit_us=LIMIT_US)
+        self.skew = ClockSkewMonitor(
+            peers=self.peers,
+            send_raw=self.send,
+            clock=self.clock,
+            timeouts=AdaptiveTimeouts(RaftTiming(skew_max_us=LIMIT_US), self.clock),
+        )
         for peer, ahead in zip(self.peers, ahead_us, strict=True):
             self.ask(peer, ahead)
 

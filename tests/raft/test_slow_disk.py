@@ -158,15 +158,13 @@ def test_a_group_of_one_with_a_slow_disk_acknowledges_only_synced_entries() -> N
             assert alone.state() == [b"w"]
 
 
-def test_a_leader_refuses_linearizable_reads_during_a_slow_sync(group: Cluster, leader: OurHost) -> None:
+def test_a_leader_answers_reads_during_a_slow_sync_with_what_is_committed(group: Cluster, leader: OurHost) -> None:
     leader.sync_seconds = once(0.4)
     leader.propose(b"w")
     group.run_until(lambda: leader.raft.disk_stall_seconds is not None)
     reading = group.loop.create_task(leader.raft.reads.confirm_leadership(leader.clock.monotonic() + 5.0))
     group.run(0.2)
-    assert not reading.done()
-    group.run_until(reading.done)
-    assert reading.result() == leader.machine.applied
+    assert reading.result() == leader.machine.applied == leader.journal.durable_index < leader.raft.last_index
 
 
 @pytest.mark.parametrize(("seconds", "moves"), [(0.05, True), (0.4, True), (math.inf, False)])

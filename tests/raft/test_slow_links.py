@@ -1,5 +1,6 @@
 """A slow link carries each entry once, and disturbs neither the leader nor the other follower."""
 
+from functools import partial
 from itertools import pairwise
 
 import pytest
@@ -26,14 +27,17 @@ class SlowLane:
             return self._transmit_at_once(source, target, message)
         size, start = len(wire.encode_message_frame(message)), max(self._free_at, self._group.now)
         for part in range(TLS_RECORD_BYTES, size, TLS_RECORD_BYTES):
-            self._group.loop.call_at(start + part / self._rate, self._target.run, self._report_part)
+            self._group.loop.call_at(
+                start + part / self._rate, self._target.run, partial(self._report_part, part / self._rate)
+            )
         self._free_at = start + size / self._rate
         self._group.loop.call_at(self._free_at, self._transmit_at_once, source, target, message)
         self.arrivals.append(self._free_at)
         self.entry_bytes += sum(len(command) for command, _, _ in message.get("entries", ()))
         return True
 
-    def _report_part(self):
+    def _report_part(self, seconds):
+        self._target.transport.guard.on_message_part(self._lane[0], seconds, is_last=False)
         self._target.transport.guard.report_unfinished_message(self._lane[0])
 
 
@@ -112,14 +116,14 @@ def test_a_leader_whose_majority_needs_the_slow_follower_stays(group, leader, fo
 def test_the_least_bandwidth_of_the_manual_carries_the_largest_entries(group, leader):
     term = leader.term()
     for follower in group.others(leader):
-        SlowLane(group, leader, follower, 20 * MBIT, 0.02)
-    commit(group, leader, 10, ENTRY_BYTES_MAX)
+        SlowLane(group, leader, follower, MBIT, 0.02)
+    commit(group, leader, 4, ENTRY_BYTES_MAX)
     assert leader.is_leader() and group.highest_term() == term
 
 
-def test_a_leader_whose_own_link_is_slow_is_replaced(group, leader):
+def test_a_leader_whose_data_hardly_arrives_is_replaced(group, leader):
     for follower in group.others(leader):
-        SlowLane(group, leader, follower, MBIT / 4)
+        SlowLane(group, leader, follower, MBIT / 10)
     leader.propose(bytes(500_000))
     group.run_until(lambda: group.leader() in group.others(leader), 3.0)
 
@@ -135,3 +139,11 @@ def test_entries_that_a_follower_has_dropped_are_sent_again(group, leader, follo
         group.run(5.0)
         commit(group, leader, 30, 10_000)
     catch_up(group, leader, follower, 1.5)
+
+
+@pytest.mark.slow
+def test_entries_do_not_wait_for_each_other_on_long_round_trips(group, leader):
+    lanes = [SlowLane(group, leader, follower, 100 * MBIT, 0.4) for follower in group.others(leader)]
+    group.run(5.0)
+    total = commit(group, leader, 5, 1000, seconds=0.6)
+    assert all(lane.entry_bytes < 1.1 * total for lane in lanes)

@@ -276,7 +276,7 @@ def test_an_error_of_our_own_is_blamed_on_neither_store_nor_disk(
         raise error
 
     store = RocksKeyValue.create(tmp_path / "store")
-    monkeypatch.setattr(kv, "Checkpoint", fail)
+    monkeypatch.setattr(kv, "link_store_files", fail)
     with pytest.raises(exits.FatalExit) as in_use:
         store.create_checkpoint(tmp_path / "copy")
     store.close()
@@ -445,6 +445,37 @@ def test_a_checkpoint_is_an_independent_store(store: KeyValue, tmp_path: Path) -
     copy = store.checkpoints[place] if isinstance(store, MemoryKeyValue) else RocksKeyValue.open(place)
     assert (copy.get(ColumnFamily.HEAD, b"a"), store.get(ColumnFamily.HEAD, b"a")) == (b"then", b"now")
     copy.close()
+
+
+def test_a_checkpoint_has_neither_later_writes_nor_unfinished_tables(tmp_path):
+    with closing(RocksKeyValue.create(tmp_path / "store")) as store:
+        overwrite(store, PutOperation(ColumnFamily.HEAD, b"flushed", b""))
+        store.flush()
+        overwrite(store, PutOperation(ColumnFamily.HEAD, b"logged", b""))
+        (store.path / "999999.sst").write_bytes(b"a compaction is writing this")
+        files = store.begin_checkpoint(tmp_path / "copy")
+        overwrite(store, PutOperation(ColumnFamily.HEAD, b"later", b""))
+        store.flush()
+        store.complete_checkpoint(files)
+    assert not (files.path / "999999.sst").exists()
+    with closing(RocksKeyValue.open(files.path)) as copy:
+        assert [key for key, _ in copy.iterate(ColumnFamily.HEAD)] == [b"flushed", b"logged"]
+
+
+def test_a_checkpoint_is_whole_although_files_change_while_they_are_linked(tmp_path, monkeypatch):
+    link = os.link
+
+    def flush_and_link(source, target):
+        monkeypatch.setattr(os, "link", link)
+        store.drop_write_ahead_logs()
+        link(source, target)
+
+    with closing(RocksKeyValue.create(tmp_path / "store")) as store:
+        overwrite(store, PutOperation(ColumnFamily.HEAD, b"a", b"then"))
+        monkeypatch.setattr(os, "link", flush_and_link)
+        store.create_checkpoint(tmp_path / "copy")
+    with closing(RocksKeyValue.open(tmp_path / "copy")) as copy:
+        assert copy.get(ColumnFamily.HEAD, b"a") == b"then"
 
 
 def test_a_failed_write_stops_the_node(tmp_path: Path) -> None:

@@ -23,6 +23,7 @@ TINY_SIZES = {
         "--rounds 1 --flood haproxy",
         "floods.OTHERS=8 floods.FLOODING=64 floods.QUIET_SECONDS=2 floods.FLOOD_SECONDS=3 floods.AFTER_SECONDS=2",
     ),
+    "bench-slow-parts": ("--condition sync=50,rtt=20,cpu=50,failover --seconds 5", ""),
     "growth": ("--transitions 300 --generated 4", ""),
     "bench-browser": ("--rounds 1", ""),
     "bench-pages": ("--pages 5 --rounds 1 --seconds 1", ""),

@@ -18,6 +18,7 @@ class SERIALIZER_STATE:
     FAILED: int
 
 class SyncObjConf:
+    leaderFallbackTimeout: float
     # Every option is optional here because the library takes **kwargs and ignores a misspelt name without a word;
     # spelling them out turns such a mistake into a type error.
     def __init__(

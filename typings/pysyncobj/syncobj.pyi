@@ -105,6 +105,9 @@ class SyncObj:
     _SyncObj__raftLeader: Node | None
     _SyncObj__raftLog: Journal
     _SyncObj__raftMatchIndex: dict[Node, int]
+    _SyncObj__lastResponseTime: dict[Node, float]
+    _SyncObj__commandsWaitingCommit: dict[int, object]
+    _SyncObj__conf: SyncObjConf
     _SyncObj__raftNextIndex: dict[Node, int]
     _SyncObj__raftState: int
     _SyncObj__recvTransmission: Any

@@ -30,6 +30,7 @@ type Client struct {
 	http       []http.Client  // one for each endpoint
 	open       []openRequests // the same
 	clock      clock
+	responses  responseTimes          // how slow the cluster is
 	preferred  atomic.Int64           // the position of the endpoint to ask first
 	reportedID atomic.Pointer[string] // the cluster's id, once a node was asked for it
 	token      atomic.Pointer[keyToken]

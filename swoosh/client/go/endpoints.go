@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,6 +16,16 @@ const (
 	probeInterval = time.Second
 	probeTimeout  = 1500 * time.Millisecond
 )
+
+// responseTimes holds the durations of the last two requests that got a response.
+type responseTimes struct{ last, previous atomic.Int64 }
+
+func (r *responseTimes) record(took time.Duration) { r.previous.Store(r.last.Swap(int64(took))) }
+
+// overdueAfter returns when probes begin. While responses are slow, they would only add to the load of a slow node.
+func (r *responseTimes) overdueAfter() time.Duration {
+	return max(probeInterval, 2*time.Duration(min(r.last.Load(), r.previous.Load())))
+}
 
 // openRequests holds the requests at one endpoint. One of them sends the probes for all.
 type openRequests struct {
@@ -27,7 +38,7 @@ func (c *Client) abandonIfSilent(ctx context.Context, at int, abandon func()) {
 	open := &c.open[at]
 	open.abandons.Store(&abandon, nil)
 	defer open.abandons.Delete(&abandon)
-	if !sleep(ctx, probeInterval) {
+	if !sleep(ctx, c.responses.overdueAfter()) {
 		return
 	}
 	select {
@@ -66,7 +77,7 @@ func (c *Client) leave(at int) {
 }
 
 func (c *Client) probe(ctx context.Context, at int) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(probeTimeout, c.responses.overdueAfter()))
 	defer cancel()
 	sent, err := http.NewRequestWithContext(ctx, http.MethodGet, c.config.Endpoints[at]+"/health/live", http.NoBody)
 	if err != nil {

@@ -98,10 +98,12 @@ func (c *Client) send(ctx context.Context, at int, r request, token string) (*re
 	}
 	sent.Header.Set("Prefer", prefer)
 	sent.Header.Set("Accept", "application/json")
+	began := time.Now()
 	received, err := c.http[at].Do(sent)
 	if err != nil {
 		return nil, err
 	}
+	c.responses.record(time.Since(began))
 	defer received.Body.Close()
 	body, err := io.ReadAll(received.Body)
 	return &response{received.StatusCode, received.Header, body}, err

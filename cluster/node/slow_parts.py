@@ -1,0 +1,149 @@
+"""Finds out whether a node's disk, links or processor are slow, and whether another member would lead faster."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from enum import StrEnum
+from functools import partial
+from itertools import cycle
+
+import msgspec
+
+from cluster.raft.delays import ObservedDelays
+from cluster.raft.timeouts import STARVED_SECONDS
+from cluster.runtime.clock import Clock
+
+PROCESSOR_SAMPLE_SECONDS = 0.5
+PROCESSOR_TIMER_SECONDS = (0.01, 0.03, 0.05)
+"""The timers that measure the wait for a processor differ in length, so that none keeps step with a CPU quota."""
+FASTER_FACTOR = 3
+"""A member counts as faster only if the leader's delays are this many times its own."""
+FREE_PROCESSOR_SECONDS = 0.005
+"""A leader has more work than a follower, so a successor may wait only this long for its processor."""
+LASTING_SECONDS = 10.0
+"""A member must have been faster for this long before it gets the leadership."""
+REMEMBERED_SECONDS = 3_600.0
+"""Leading may itself overload a link or processor. So after a handover, a node reports those delays for this long."""
+
+
+class MachinePart(StrEnum):
+    DISK = "disk"
+    LINK = "link"
+    PROCESSOR = "processor"
+
+
+SLOW_SECONDS = {MachinePart.DISK: 0.1, MachinePart.LINK: 0.25, MachinePart.PROCESSOR: STARVED_SECONDS}
+
+
+class SlowPart(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Names a slow part with its usual delay. Only a link has a ``peer``."""
+
+    part: MachinePart
+    seconds: float
+    peer: str | None = None
+
+
+class UsualDelays(msgspec.Struct, frozen=True):
+    """Holds a node's seconds for a sync, for a round trip to a majority, and of waiting for its processor."""
+
+    disk: float
+    link: float
+    processor: float
+
+    @property
+    def total(self) -> float:
+        return self.disk + self.link + self.processor
+
+    @property
+    def is_slow(self) -> bool:
+        return any(getattr(self, part) >= seconds for part, seconds in SLOW_SECONDS.items())
+
+
+class SlowPartFinder:
+    """Judges this node's delays. ``peers`` returns the other members, and ``reports`` what they say of their delays."""
+
+    def __init__(
+        self,
+        delays: ObservedDelays,
+        peers: Callable[[], Sequence[str]],
+        reports: Callable[[], Mapping[str, UsualDelays]],
+        clock: Clock,
+    ) -> None:
+        self._delays, self._peers, self._reports, self._clock = delays, peers, reports, clock
+        self._faster_since: dict[str, float] = {}
+        self._as_leader, self._handed_over_at = UsualDelays(0.0, 0.0, 0.0), float("-inf")
+
+    async def measure_processor(self, read_cpu_seconds: Callable[[], float]) -> None:
+        """Measure how late timers are, apart from this process's own work, until cancelled."""
+        clock, waits, lengths = self._clock, self._delays.processor_waits, cycle(PROCESSOR_TIMER_SECONDS)
+
+        # A task would need two iterations of a crowded event loop for each timer.
+        def begin() -> None:
+            nonlocal timer
+            seconds = next(lengths)
+            timer = clock.call_later(seconds, partial(end, clock.monotonic() + seconds, read_cpu_seconds()))
+
+        def end(due: float, used: float) -> None:
+            nonlocal timer
+            waited = max(0.0, clock.monotonic() - due - (read_cpu_seconds() - used))
+            waits.record(waited)
+            if waited >= STARVED_SECONDS > waits.latest:  # find out soon whether it lasts
+                begin()
+            else:
+                timer = clock.call_later(PROCESSOR_SAMPLE_SECONDS, begin)
+
+        timer = clock.call_later(PROCESSOR_SAMPLE_SECONDS, begin)
+        try:
+            await asyncio.Future()
+        finally:
+            timer.cancel()
+
+    def list_slow_parts(self) -> list[SlowPart]:
+        return [each for each in self._iter_parts() if each.seconds >= SLOW_SECONDS[each.part]]
+
+    def _iter_parts(self) -> Iterator[SlowPart]:
+        """Yield the parts that can be judged. A slow processor also delays what is measured of the others."""
+        delays, starved = self._delays, STARVED_SECONDS
+        sync, wait = delays.syncs.median, delays.processor_waits.median
+        yield SlowPart(MachinePart.PROCESSOR, round(wait, 3))
+        if wait < starved or sync > 2 * FASTER_FACTOR * wait:
+            yield SlowPart(MachinePart.DISK, round(sync, 3))
+        starved_peers = {peer for peer, report in self._reports().items() if report.processor >= starved}
+        for peer in self._peers():
+            if wait < starved and peer not in starved_peers:
+                seconds = max(delays.round_trips[peer].minimum, delays.transfers[peer].repeated_peak)
+                yield SlowPart(MachinePart.LINK, round(seconds, 3), peer)
+
+    def _measure_usual_delays(self) -> UsualDelays:
+        delays = self._delays
+        link = delays.find_round_trip_to_majority(self._peers(), lambda each: each.minimum)
+        return UsualDelays(delays.syncs.median, link, delays.processor_waits.median)
+
+    def build_report(self) -> UsualDelays | msgspec.UnsetType:
+        """Return the delays that this node would have as the leader, if it has seen enough to tell."""
+        if not self._delays.syncs.is_known:
+            return msgspec.UNSET
+        now, then = self._measure_usual_delays(), self._as_leader
+        if self._clock.monotonic() >= self._handed_over_at + REMEMBERED_SECONDS:
+            return now
+        return UsualDelays(now.disk, max(now.link, then.link), max(now.processor, then.processor))
+
+    def on_elected(self) -> None:
+        self._faster_since = {}
+
+    def choose_faster_member(self, candidates: Callable[[], Sequence[str]]) -> str | None:
+        """Return a member to which this leader should hand over now, if there is one. Call this regularly."""
+        own, now, reports = self._measure_usual_delays(), self._clock.monotonic(), self._reports()
+        self._faster_since = {
+            member: self._faster_since.get(member, now)
+            for member in (candidates() if own.is_slow else ())
+            if (other := reports.get(member))
+            and other.processor <= FREE_PROCESSOR_SECONDS
+            and FASTER_FACTOR * other.total < own.total
+        }
+        faster = [member for member, since in self._faster_since.items() if now - since >= LASTING_SECONDS]
+        if not faster:
+            return None
+        self._faster_since, self._as_leader, self._handed_over_at = {}, own, now
+        return min(faster, key=lambda member: reports[member].total)

@@ -1,0 +1,88 @@
+"""Keeps the delays that a node has recently observed at its disk, its links and its processor."""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import NamedTuple
+
+from cluster.runtime.clock import Clock
+
+RECENT_SECONDS = 20.0
+"""A delay affects the timeouts for this long."""
+SAMPLE_GAP_SECONDS = 0.25
+SILENT_LINK_SECONDS = 2.0
+TYPICAL_SAMPLES, TYPICAL_SAMPLES_MIN, TYPICAL_SECONDS = 15, 3, 120.0
+"""What is typical is judged by this many of the newest samples, unless they are older than this."""
+
+
+class _Sample(NamedTuple):
+    ended_at: float
+    seconds: float
+
+
+class DelaySamples:
+    """Samples the duration of one kind of operation."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._samples: deque[_Sample] = deque(maxlen=round(RECENT_SECONDS / SAMPLE_GAP_SECONDS))
+
+    def record(self, seconds: float) -> None:
+        """Record an operation that has just ended. Of those that one pause has held up, only the first counts."""
+        now = self._clock.monotonic()
+        if not self._samples or now - self._samples[-1].ended_at >= max(SAMPLE_GAP_SECONDS, 0.9 * seconds):
+            self._samples.append(_Sample(now, seconds))
+
+    @property
+    def last_sampled_at(self) -> float:
+        return self._samples[-1].ended_at if self._samples else float("-inf")
+
+    @property
+    def repeated_peak(self) -> float:
+        """Return the longest delay that has recently occurred twice. A single pause does not predict another."""
+        return sorted([0.0, 0.0, *self._list_delays(RECENT_SECONDS)])[-2]
+
+    @property
+    def is_known(self) -> bool:
+        """Return whether there are enough samples for `median` and `minimum`, which are otherwise zero."""
+        return len(self._list_delays(TYPICAL_SECONDS)) >= TYPICAL_SAMPLES_MIN
+
+    @property
+    def median(self) -> float:
+        delays = sorted(self._list_delays(TYPICAL_SECONDS)[-TYPICAL_SAMPLES:])
+        return delays[(len(delays) - 1) // 2] if len(delays) >= TYPICAL_SAMPLES_MIN else 0.0
+
+    @property
+    def latest(self) -> float:
+        """Return the median of the last five samples, which follows a change sooner."""
+        return sorted([0.0] * 5 + self._list_delays(RECENT_SECONDS)[-5:])[-3]
+
+    @property
+    def minimum(self) -> float:
+        """Return the least of the last five samples, which leaves out most waiting in queues."""
+        return min(self._list_delays(RECENT_SECONDS)[-5:], default=0.0) if self.is_known else 0.0
+
+    def _list_delays(self, age_max: float) -> list[float]:
+        oldest = self._clock.monotonic() - age_max
+        return [seconds for ended_at, seconds in self._samples if ended_at >= oldest]
+
+
+class ObservedDelays:
+    """Holds all samples of one node. They outlast links and changes of members."""
+
+    def __init__(self, clock: Clock) -> None:
+        self.syncs = DelaySamples(clock)
+        self.processor_waits = DelaySamples(clock)
+        self.round_trips: defaultdict[str, DelaySamples] = defaultdict(partial(DelaySamples, clock))
+        """Has the clock probes of each peer. They also wait behind long messages, and for both processors."""
+        self.transfers: defaultdict[str, DelaySamples] = defaultdict(partial(DelaySamples, clock))
+        """Has the time from the first to the last part of each peer's long messages."""
+
+    def find_round_trip_to_majority(self, peers: Sequence[str], read: Callable[[DelaySamples], float]) -> float:
+        """Return the time in which this node hears from a majority, or from all peers that still respond."""
+        links = [self.round_trips[peer] for peer in peers]
+        newest = max((link.last_sampled_at for link in links), default=0.0)
+        delays = sorted(read(link) for link in links if link.last_sampled_at >= newest - SILENT_LINK_SECONDS)
+        return max(delays[: (len(peers) + 1) // 2], default=0.0)

@@ -1,0 +1,121 @@
+"""Derives a node's timeouts from the delays that it observes, so that slowness is not mistaken for failure.
+
+There is one figure: how long a working peer may take to respond. Every timeout between nodes follows it. Each node
+has its own, and nodes need not agree, since safety depends on no timeout (docs/decisions.md#timeouts).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from cluster.raft.delays import RECENT_SECONDS, ObservedDelays
+from cluster.runtime.clock import Clock
+
+ELECTION_MIN_SECONDS, ELECTION_MAX_SECONDS = 0.5, 1.0
+RESPONSE_SECONDS_MAX = 3.0
+"""Bounds the expected response time, so that timeouts grow to at most six times their default."""
+ROUND_TRIPS_PER_RESPONSE = 3
+PROCESSOR_WAITS_PER_RESPONSE = 50
+"""A rare long job, such as a garbage collection, must wait for the processor about this many times."""
+FAILED_ELECTION_GROWTH = 1.5
+LONG_ROUND_TRIP_SECONDS, PIPELINED_ENTRIES = 0.1, 8
+STARVED_SECONDS = 0.03
+"""A node is short of processor time if it usually waits this long for a processor."""
+
+
+@dataclass(frozen=True, slots=True)
+class RaftTiming:
+    """Holds the configured timing of Raft's heartbeats, elections and clock checks.
+
+    Values are in seconds unless the field's name says otherwise.
+    """
+
+    heartbeat: float = 0.05
+    election_min: float = ELECTION_MIN_SECONDS
+    election_max: float = ELECTION_MAX_SECONDS
+    skew_max_us: int = 500_000
+    """A leader hands leadership over if its wall clock is more than this many microseconds from the median of the
+    members' clocks.
+    """
+    ahead_max_us: int = 2_000_000
+    """A follower refuses new entries whose timestamp is more than this many microseconds ahead of its own wall
+    clock.
+    """
+
+    @property
+    def idle_heartbeat_seconds(self) -> float:
+        """Return the seconds between heartbeats while the leader has nothing new to send.
+
+        Three such heartbeats fit into the shortest configured election timeout. They also fit into the default timeout,
+        because members get a new configuration file one by one, so some members may still use the default.
+        """
+        return max(self.heartbeat, min(self.election_min, ELECTION_MIN_SECONDS) / 3)
+
+
+class AdaptiveTimeouts:
+    """Holds the timeouts that are in force now. They are never below the configured ones. Call `update` regularly."""
+
+    def __init__(self, configured: RaftTiming, clock: Clock) -> None:
+        self.configured, self._clock = configured, clock
+        self.delays = ObservedDelays(clock)
+        self._floor_seconds, self._floor_until = 0.0, float("-inf")
+        self.entries_in_flight_max = 1
+        """Proposals usually wait for the previous entry, to share a sync. That is a loss if round trips take longer."""
+        self.is_starved = False
+        """While this is true, the node does its routine work less often, and limits the proposals in progress."""
+        self._set_response_seconds(0.0)
+
+    def stretch(self, seconds: float) -> float:
+        """Return the current value of a timeout that is ``seconds`` while nothing is slow."""
+        return seconds * max(1.0, self._response_seconds / ELECTION_MIN_SECONDS)
+
+    def space_out(self, seconds: float) -> float:
+        """Return the current interval of routine work that is usually done every ``seconds``."""
+        return self.stretch(seconds) / 2 if self.is_starved else seconds
+
+    @property
+    def heartbeat(self) -> float:
+        """Return the interval of a busy leader's heartbeats. It also fits a follower whose timeouts are as usual."""
+        is_slow = self._response_seconds > ELECTION_MIN_SECONDS
+        return self.configured.idle_heartbeat_seconds if is_slow else self.configured.heartbeat
+
+    def update(self, peers: Sequence[str], leader: str | None) -> None:
+        """Follow the recent delays. Of the ``peers``, only the leader and the nearest majority count."""
+        delays = self.delays
+        processor_wait = max(delays.processor_waits.latest, delays.processor_waits.median)
+        self.is_starved = processor_wait >= STARVED_SECONDS
+        round_trip = delays.find_round_trip_to_majority(peers, lambda link: link.repeated_peak)
+        if leader is not None and leader in peers:
+            round_trip = max(round_trip, delays.round_trips[leader].repeated_peak)
+        is_far = round_trip >= LONG_ROUND_TRIP_SECONDS and not self.is_starved and self._are_links_slowest(peers)
+        self.entries_in_flight_max = PIPELINED_ENTRIES if is_far else 1
+        self._set_response_seconds(
+            max(
+                delays.syncs.repeated_peak + ROUND_TRIPS_PER_RESPONSE * round_trip,
+                PROCESSOR_WAITS_PER_RESPONSE * processor_wait,
+                self._floor_seconds if self._clock.monotonic() < self._floor_until else 0.0,
+            )
+        )
+
+    def _are_links_slowest(self, peers: Sequence[str]) -> bool:
+        usual = self.delays.find_round_trip_to_majority(peers, lambda link: link.minimum)
+        return usual >= max(LONG_ROUND_TRIP_SECONDS, 2 * self.delays.syncs.latest)
+
+    def expect_delay(self, seconds: float) -> None:
+        """Allow for a delay at once and for a while, because a peer that takes so long is known to be working."""
+        if seconds > self._response_seconds:
+            self._floor_seconds, self._floor_until = seconds, self._clock.monotonic() + RECENT_SECONDS
+            self._set_response_seconds(seconds)
+
+    def on_failed_election(self) -> None:
+        self.expect_delay(FAILED_ELECTION_GROWTH * self.election_min)
+
+    def _set_response_seconds(self, seconds: float) -> None:
+        configured = (self.configured.election_min, self.configured.election_max)
+        self._response_seconds = min(seconds, RESPONSE_SECONDS_MAX)
+        self.election_min = max(configured[0], self._response_seconds)
+        self.election_max = max(configured[1], 2 * self._response_seconds)
+        is_default = configured == (ELECTION_MIN_SECONDS, ELECTION_MAX_SECONDS)
+        self.leader_silence = (self.election_min, self.election_max) if is_default else configured
+        """Holds the range of time for which a follower waits for its leader. One that a user has set is kept."""

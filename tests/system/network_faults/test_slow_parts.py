@@ -1,0 +1,21 @@
+"""Real nodes on slow machines go on accepting steps, and `swoosh status` says what is slow."""
+
+import pytest
+
+from chaos.slow_parts.conditions import parse_condition
+from chaos.slow_parts.scenario import System, measure
+from tests.helpers.needs import needs, needs_root
+
+pytestmark = [needs("haproxy", "strace", "ip"), needs_root]
+
+
+async def test_slow_disks_and_links_behind_the_balancer(tmp_path):
+    figures = await measure(System.HAPROXY, parse_condition("sync=1200,rtt=300"), 20, tmp_path / "cluster")
+    assert figures.accepted
+    assert any(line.startswith("The disk of node-") for line in figures.diagnosis)
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(900)
+async def test_starved_nodes_change_their_members(tmp_path):
+    assert (await measure(System.SWOOSH, parse_condition("cpu=5,grow"), 20, tmp_path / "cluster")).accepted
