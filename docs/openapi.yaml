@@ -3171,6 +3171,14 @@ components:
           additionalProperties: {$ref: "#/components/schemas/Backlog"}
         archive: {type: boolean, description: "Whether this node's configuration names an archive"}
         started_ms: {type: integer, description: "When this process has started, in milliseconds since 1970"}
+        slow:
+          type: array
+          description: This node's slow parts, each with its usual delay. Only a link has a peer.
+          items:
+            type: object
+            required: [part, seconds]
+            properties: {part: {type: string, enum: [disk, link, processor]}, seconds: {type: number}, peer: {type: string}}
+            additionalProperties: false
         time_gaps:
           type: array
           description: The parts of the log's time that no leader has observed, and no admin has accepted (docs/operations.md#retention)

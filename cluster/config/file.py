@@ -105,7 +105,8 @@ class RaftSection(ConfigSection, frozen=True):
     election_min_ms: PositiveInt = round(_DEFAULT_TIMING.election_min * 1000)
     """Shortest time without a heartbeat after which a follower calls an election."""
     election_max_ms: PositiveInt = round(_DEFAULT_TIMING.election_max * 1000)
-    """Longest time without a heartbeat after which a follower calls an election."""
+    """Longest time without a heartbeat after which a follower calls an election. The two defaults grow up to sixfold
+    while the nodes are slow. If you change either, both stay as they are set."""
     skew_max_ms: NonNegativeInt = _DEFAULT_TIMING.skew_max_us // 1000
     """A leader hands its leadership over when its clock differs from the median of all nodes' clocks by more than
     this many milliseconds.

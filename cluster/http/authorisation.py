@@ -17,6 +17,7 @@ from cluster.http.access import HttpAccessDenied, require_allowed_websocket_orig
 from cluster.http.rate import charge_whoosh_rate_limit, is_from_trusted_proxy
 from cluster.http.request import NODE_APP_KEY, get_request_context
 from cluster.http.responses import EarlyResponse
+from cluster.node.node import Node
 from cluster.security import permissions
 from cluster.security.bearer_tokens import BearerCaller
 from cluster.security.callers import (
@@ -107,6 +108,30 @@ def decide_access(request: web.Request) -> AccessDecision:
     if denial is None and route.permission is Permission.WHOOSH_ROLE:
         scope = ALL_PROJECTS  # also for the roles of `whoosh.anonymous`
     return AccessDecision(route, caller, scope, denial)
+
+
+class ReadDecisionCache:
+    """Repeats the permission of a read while everything that it depends on is the same.
+
+    Deciding is a tenth of a read's work. WHOOSH's tokens are left out, since their provider's keys may change.
+    """
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._decisions: dict[bytes, AccessDecision] = {}
+        self._basis: tuple[object, object, int] = (None, None, 0)
+
+    def decide(self, head: bytes, request: web.Request) -> AccessDecision:
+        """Decide on a request with the given ``head``, on a route that does not ask for its address."""
+        node, (config, registry, second) = self._node, self._basis
+        now = (node.config, node.machine.registry, node.clock.wall_us() // 1_000_000)
+        if now[0] is not config or now[1] is not registry or now[2] != second:
+            self._decisions, self._basis = {}, now
+        if (decision := self._decisions.get(head)) is None:
+            decision = decide_access(request)
+            if decision.denial is None and not isinstance(decision.caller, WhooshCaller):
+                self._decisions[head] = decision
+        return decision
 
 
 def _explain_host_denial(caller: Caller, host: str) -> Denial:

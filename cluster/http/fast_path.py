@@ -20,7 +20,7 @@ import asyncio
 from collections.abc import Awaitable, Mapping
 from dataclasses import dataclass
 from email.utils import formatdate
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 
 import structlog
@@ -30,7 +30,7 @@ from aiohttp.streams import EMPTY_PAYLOAD
 
 from cluster.http import middleware, responses, transition
 from cluster.http.access import REQUEST_ID_HEADER
-from cluster.http.authorisation import decide_access
+from cluster.http.authorisation import ReadDecisionCache, decide_access
 from cluster.http.connections import HttpConnectionHandler
 from cluster.http.fatal_errors import exit_if_error_is_fatal
 from cluster.http.rate import RATE_LIMITS, derive_rate_limit_key, get_client_address
@@ -76,6 +76,7 @@ class FastPath:
         self._clock, self._address_limit = self._node.clock, app[RATE_LIMITS].address
         self._checked_heads: dict[tuple[bytes, str], _CheckedProposalHead] = {}
         self._config_of_checked_heads = self._node.config
+        self._read_decisions = ReadDecisionCache(self._node)
         self._read_routes: dict[str, web.UrlMappingMatchInfo] = {}
         for route in app.router.routes():
             if route.method == "GET" and route.resource is not None and route.resource.canonical in FAST_READ_PATHS:
@@ -183,7 +184,8 @@ class FastPath:
             request[BODY_REQUEST_KEY] = data[head.body_start :]
         if route is None:
             return self._write_response(request, head, self._route_and_handle(request))
-        return self._write_response(request, head, middleware.check_and_handle_request(request, route.handler))
+        decide = partial(self._read_decisions.decide, head.text)
+        return self._write_response(request, head, middleware.check_and_handle_request(request, route.handler, decide))
 
     async def _route_and_handle(self, request: web.Request) -> web.StreamResponse:
         route = request._match_info = await self._app.router.resolve(request)

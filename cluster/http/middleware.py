@@ -9,7 +9,7 @@ belongs in fast_path.py too.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import lru_cache
 
 import structlog
@@ -35,7 +35,7 @@ from cluster.http.request import (
     get_request_context,
 )
 from cluster.http.short_waits import SHORT_WAIT_LIMITER, SHORT_WAIT_THRESHOLD_SECONDS
-from cluster.node.health import ServingAbility
+from cluster.node.health import NodeHealthTracker, ServingAbility
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from cluster.security.permissions import Permission, RouteRequirement
@@ -50,10 +50,14 @@ _log = structlog.get_logger(__name__)
 
 
 @web.middleware
-async def check_and_handle_request(request: web.Request, handler: Handler) -> web.StreamResponse:
+async def check_and_handle_request(
+    request: web.Request,
+    handler: Handler,
+    decide: Callable[[web.Request], authorisation.AccessDecision] = authorisation.decide_access,
+) -> web.StreamResponse:
     """Check a request, call its handler if it passes, and turn every error into a response in SWOOSH's format."""
     try:
-        decision = authorisation.decide_access(request)
+        decision = decide(request)
         if not decision.is_host_refused and (target := relay.find_relay_target(request)) is not None:
             if request.method not in responses.READ_METHODS:
                 charge_address_rate_limit(request, 1)
@@ -161,7 +165,7 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
     for name, value in build_common_headers(node.machine.cluster_id, node.config.node_id, node.raft.leader).items():
         headers.setdefault(name, value)
     headers.setdefault(responses.INDEX_HEADER, str(node.machine.position.index))
-    if _should_let_caller_go(request, response):
+    if _should_let_caller_go(node.health, request, response):
         response.force_close()
         headers["Connection"] = "close"
     # A client takes a read that is denied without this header for an older node's, and sends a token without an end.
@@ -172,12 +176,11 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
     access.add_request_id_and_cors_headers(request, response)
 
 
-def _should_let_caller_go(request: web.Request, response: web.StreamResponse) -> bool:
+def _should_let_caller_go(node_health: NodeHealthTracker, request: web.Request, response: web.StreamResponse) -> bool:
     """Return whether to close the connection, so that a balancer of connections can choose another node.
 
     A node that only lags may be overloaded, and new connections would add to that. So it keeps those that it can serve.
     """
-    node_health = request.app[NODE_APP_KEY].health
     if node_health.stopping:
         return True
     if (ability := node_health.serving_ability) is ServingAbility.ABLE or request.path in health.PROBE_PATHS:

@@ -101,14 +101,14 @@ class RequestStartScheduler:
         if not self._waiting:
             self._slice_ends, self._limit.unread_seconds = None, 0.0
             return
-        ends = self._begin_time_slice()
+        ends, now = self._begin_time_slice(), self._clock.monotonic()
         while self._waiting:
             rank, _, caller, is_write, since, start = heapq.heappop(self._waiting)
             self._ranks.record_served_rank(rank)
             self._ranks.remove_waiting_item(caller)
             if is_write:
                 self._update_waiting_write_count(-1)
-            self._limit.unread_seconds = self._clock.monotonic() - since
+            self._limit.unread_seconds = now - since
             start()
-            if self._clock.monotonic() >= ends:
+            if (now := self._clock.monotonic()) >= ends:
                 break

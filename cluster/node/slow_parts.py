@@ -12,7 +12,7 @@ import msgspec
 
 from cluster.raft.delays import ObservedDelays
 from cluster.raft.timeouts import STARVED_SECONDS
-from cluster.runtime.clock import Clock
+from cluster.runtime.clock import Clock, TimerHandle
 
 PROCESSOR_SAMPLE_SECONDS = 0.5
 PROCESSOR_TIMER_SECONDS = (0.01, 0.03, 0.05)
@@ -77,6 +77,7 @@ class SlowPartFinder:
     async def measure_processor(self, read_cpu_seconds: Callable[[], float]) -> None:
         """Measure how late timers are, apart from this process's own work, until cancelled."""
         clock, waits, lengths = self._clock, self._delays.processor_waits, cycle(PROCESSOR_TIMER_SECONDS)
+        timer: TimerHandle
 
         # A task would need two iterations of a crowded event loop for each timer.
         def begin() -> None:

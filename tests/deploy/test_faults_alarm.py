@@ -139,3 +139,13 @@ def test_nodes_that_differ_lag_and_wait_for_their_disks_alarm(tmp_path: Path) ->
             "LicenseEnds",
             "LicenseNotActive",
         )
+
+
+def test_a_slow_link_alarms(tmp_path):
+    with Group(1) as group:
+        group.leading()
+        group.network.slow_down("n0", "n1", 0.3)
+        group.run(5.0)
+        series = [each["series"] for each in scraped(group.host("n0"))]
+        assert 'swoosh_slow_part_seconds{part="link", peer="n1", job="swoosh", instance="n0"}' in series
+        assert_alerts(group.live(), tmp_path, "NodeSlow", "LicenseEnds", "LicenseNotActive")

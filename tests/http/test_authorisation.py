@@ -294,6 +294,20 @@ async def test_a_websocket_ends_when_its_token_is_removed(serve):
         assert (await socket.receive(10)).type is aiohttp.WSMsgType.CLOSED
 
 
+@pytest.mark.parametrize("how", WITHDRAWALS)
+async def test_the_same_read_is_refused_as_soon_as_its_access_has_ended(desk, ask, how):
+    kind, withdraw = WITHDRAWALS[how]
+    caller = desk.caller(kind)
+
+    async def read():
+        async with ask.session.get(f"{ask.base}/state?project={OWN}", headers=caller.headers) as response:
+            return response.status
+
+    assert [await read(), await read()] == [200, 200]
+    withdraw(desk, caller)
+    assert await read() in (401, 403)
+
+
 async def test_a_backup_breaks_off_when_its_key_is_revoked(desk, ask):
     caller, has_begun = desk.caller("backup"), asyncio.Event()
 

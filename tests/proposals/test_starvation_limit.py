@@ -1,6 +1,7 @@
 """A node that is short of processor time refuses what it cannot finish in time, and answers probes first."""
 
 from contextlib import ExitStack
+from types import SimpleNamespace
 
 import pytest
 
@@ -30,16 +31,18 @@ def test_the_limit_is_what_the_node_finishes_in_time(is_starved, seconds, admitt
 
 
 def test_probes_go_first_and_requests_that_have_waited_long_are_refused():
-    clock, answers = ManualClock(), []
+    answers, callbacks = [], []
+    clock = SimpleNamespace(now=0, monotonic=lambda: clock.now, call_later=lambda _, each: callbacks.append(each))
     limit = StarvationLimit(clock, lambda: True)
     scheduler = RequestStartScheduler(clock, lambda writes: None, limit)
     with ExitStack() as stack:
         admit(limit, stack, "abcd")
         scheduler.start_or_enqueue("a", b"POST /transition ", lambda: None)
-        clock._now += 1
+        clock.now += 1
         scheduler.start_or_enqueue("a", b"POST /transition ", lambda: answers.append(limit.find_refusal("a").code))
         scheduler.start_or_enqueue("a", b"GET /health/live HTTP/1.1", lambda: answers.append("live"))
-        clock._now += 3
-        clock.advance(0)
+        clock.now += 3
+        while callbacks:
+            callbacks.pop()()
         assert answers == ["live", Code.OVERLOADED]
-        assert limit.find_refusal("a") is None
+        assert limit.unread_seconds == 0
