@@ -119,14 +119,16 @@ class ReadDecisionCache:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._decisions: dict[bytes, AccessDecision] = {}
-        self._basis: tuple[object, object, int] = (None, None, 0)
+        self._basis: tuple[object, ...] = ()
 
     def decide(self, head: bytes, request: web.Request) -> AccessDecision:
         """Decide on a request with the given ``head``, on a route that does not ask for its address."""
-        node, (config, registry, second) = self._node, self._basis
-        now = (node.config, node.machine.registry, node.clock.wall_us() // 1_000_000)
-        if now[0] is not config or now[1] is not registry or now[2] != second:
-            self._decisions, self._basis = {}, now
+        config, second = self._node.config, self._node.clock.wall_us() // 1_000_000
+        identities = self._node.machine.registry.cluster.identities
+        basis = (second, config.read_tokens, config.hosts, config.whoosh, identities)
+        if basis != self._basis:
+            self._decisions.clear()
+        self._basis = basis
         if (decision := self._decisions.get(head)) is None:
             decision = decide_access(request)
             if decision.denial is None and not isinstance(decision.caller, WhooshCaller):

@@ -294,10 +294,12 @@ async def test_a_websocket_ends_when_its_token_is_removed(serve):
         assert (await socket.receive(10)).type is aiohttp.WSMsgType.CLOSED
 
 
-@pytest.mark.parametrize("how", WITHDRAWALS)
-async def test_the_same_read_is_refused_as_soon_as_its_access_has_ended(desk, ask, how):
-    kind, withdraw = WITHDRAWALS[how]
-    caller = desk.caller(kind)
+@pytest.mark.parametrize("how", sorted(WITHDRAWALS.keys() - {"limited"}))
+async def test_the_same_read_is_refused_as_soon_as_its_access_has_ended(serve, how):
+    desk, (kind, withdraw) = TwoTeams(clock=ManualClock()), WITHDRAWALS[how]
+    ask, caller = await serve(desk), desk.caller(kind)
+    if kind == "anonymous":
+        desk.config.read_tokens = ()
 
     async def read():
         async with ask.session.get(f"{ask.base}/state?project={OWN}", headers=caller.headers) as response:

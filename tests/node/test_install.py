@@ -131,14 +131,12 @@ def test_stamps_keep_increasing_after_all_stamped_entries_were_cut() -> None:
 
 
 def test_a_follower_behind_the_cut_installs_the_snapshot_of_another_follower() -> None:
-    with cutting(10) as group:
+    with cutting(10, latency=(0.006, 0.01)) as group:  # a faster download could pass unseen
         follower = left_behind(group)
         promised, incarnation, starts = follower.journal.getCurrentTerm(), follower.journal.incarnation, follower.starts
         leader = group.leading()
         (donor,) = (host for host in group.live() if host is not leader)
         follower.start()
-        group.run(0.001)
-        group.mend(follower.name, donor.name)  # otherwise the leader may be the only one that it reaches yet
         group.run_until(lambda: donor.node.donor.active_download is not None)
         assert leader.node.donor.active_download is None
         back(group, follower)
