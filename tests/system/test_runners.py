@@ -125,3 +125,13 @@ def test_a_start_that_fails_says_why_and_can_be_repeated(site):
     runner.starts(runner.sh(joining, runner.folder))
     until("the cause to go", lambda: "lacks a program" not in site.shows("explain"), runner)
     assert json.loads(site.shows("tasks -o json"))["rules"]["Check"] == "make test"
+
+
+def test_a_helper_that_cannot_start_says_so_in_a_runners_project_only_if_it_names_it(site):
+    site.invite("runner-1", site.atlas.url)
+    helper = (
+        f"swoosh helper --forge --forge-token-file token --cluster my-cluster --key {site.cluster.keys}/proposer.pem"
+    )
+    for options, is_shown in ("", False), (f"--project {site.project}", True):
+        assert "is empty" in site.admin.tries(f"touch token; {helper} {options}").stderr
+        assert ("the token file token is empty" in site.shows("tasks")) == is_shown
