@@ -20,6 +20,7 @@ async def stacks_after(team, *words):
         connection=SimpleNamespace(address=SimpleNamespace(kind=ForgeKind.GITHUB)),
         home=SimpleNamespace(remote="origin"),
         connect_if_required=AsyncMock(),
+        follow_repository_of=lambda *_: None,
     )
     await apply_delivery_options(team.operator, use, print)
     return bool(team.world.regions.tasks.rules.delivery.stacks)
