@@ -258,7 +258,7 @@ async def bad_signature(desk: Desk, ask: Caller) -> tuple[Reply, Reply]:
 
 @story
 async def not_authorised(desk: Desk, ask: Caller) -> tuple[Reply, Reply]:
-    refused = await ask.post("/transition", desk.created("atlas", by="admin"))
+    refused = await ask.post("/transition", desk.created("atlas", by="provider"))
     assert "operator" in refused.body["reasons"][0]
     return refused, await ask.post("/transition", desk.created("atlas", by="operator"))
 

@@ -38,7 +38,7 @@ BODIES = {
     "stale": lambda desk: canonical.encode(desk.created("apollo", idem_key="k", current_state_hash="genesis")),
     "forged": lambda desk: canonical.encode(desk.created("gemini") | {"idem_key": "forged"}),
     "stranger": lambda desk: canonical.encode(desk.created("gemini", by="stranger")),
-    "no right": lambda desk: canonical.encode(desk.created("gemini", by="admin")),
+    "no right": lambda desk: canonical.encode(desk.created("gemini", by="provider")),
     "secret": lambda desk: canonical.encode(desk.created("mercury", window_id="ghp_" + "a1" * 18)),
     "largest": lambda desk: canonical.encode(desk.created("saturn")).ljust(limits.BODY_BYTES_MAX),
     "oversized": lambda _: b" " * (limits.BODY_BYTES_MAX + 1),

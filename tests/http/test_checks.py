@@ -29,7 +29,7 @@ def reads(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 async def test_a_batch_catches_up_once_and_keeps_its_order(desk: Desk, ask: Caller, reads: list[str]) -> None:
     stranger = [desk.created(name, by="stranger") for name in ("a1", "c3")]
     entitled = desk.created("b2")
-    lacking = desk.created("d4", by="admin")
+    lacking = desk.created("d4", by="provider")
     reply = await ask.post("/transitions", [stranger[0], entitled, stranger[1], lacking])
     assert [each["status"] for each in reply.body["outcomes"]] == [200, 200, 200, 403]
     assert [each.get("project") for each in reply.body["outcomes"][:3]] == ["a1", "b2", "c3"]
@@ -70,17 +70,17 @@ async def noted(ask: Caller, query: str = "") -> list[tuple[Any, Any]]:
 
 
 async def test_refusals_of_known_signers_are_recorded(desk: Desk, ask: Caller) -> None:
-    admin, proposer, agent = (KEYS[name].principal for name in ("admin", "proposer", "agent"))
+    provider, proposer, agent = (KEYS[name].principal for name in ("provider", "proposer", "agent"))
     for path in ("/transition?dry_run=true", "/transition"):  # a dry run leaves nothing
-        assert (await ask.post(path, desk.created("a1", by="admin"))).status == 403
+        assert (await ask.post(path, desk.created("a1", by="provider"))).status == 403
     assert (await ask.post("/transition", desk.created("a1", idem_key="steward:x"))).status == 400
     assert (await ask.post("/admin/facts", desk.fact("tool", "git", {}, by="agent"))).status in (400, 403)
     assert (await ask.post("/admin/snapshot", desk.order("snapshot", by="proposer"))).status == 403
-    batch = signed_batch(desk, [desk.draft("PROJECT_CREATED", "k", by="admin", project="a1")], by="admin")
+    batch = signed_batch(desk, [desk.draft("PROJECT_CREATED", "k", by="provider", project="a1")], by="provider")
     assert (await ask.post("/transitions", batch)).status == 403
-    expected = [("NOT_AUTHORISED", admin), ("NOT_AUTHORISED", proposer), ("IDEM_KEY_RESERVED", proposer)]
+    expected = [("NOT_AUTHORISED", provider), ("NOT_AUTHORISED", proposer), ("IDEM_KEY_RESERVED", proposer)]
     found = await noted(ask)
-    assert [note for note in found if note[1] != agent] == [*expected, ("NOT_AUTHORISED", admin)]
+    assert [note for note in found if note[1] != agent] == [*expected, ("NOT_AUTHORISED", provider)]
     assert await noted(ask, f"?signer={proposer}") == expected[1:]
 
 

@@ -228,7 +228,7 @@ async def test_the_limit_of_a_project_costs_neither_other_projects_nor_the_signe
 ) -> None:
     desk = Desk(clock=clock, rate_per_project=1, rate_per_signer=3)
     ask = await serve(desk)
-    assert (await ask.post("/transition", desk.created("a1", by="admin"))).status == 403, "and uses up nothing"
+    assert (await ask.post("/transition", desk.created("a1", by="provider"))).status == 403, "and uses up nothing"
     assert (await ask.post("/transition", desk.created("a1"))).status == 200
     for _ in range(5):
         check_throttled(await ask.post("/transition", desk.created("a1")), 1)
