@@ -32,6 +32,7 @@ from chaos.simulation.agents.truth import (
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools
 from cluster.agents.policy.status import task_wording
 from swoosh import budgets
+from swoosh.briefs import find_recorded_brief
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import Attempt, AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskState
@@ -106,9 +107,15 @@ class AgentChecks:
             if new.state == TaskState.ACCEPTED != old.state and not new.goal:
                 self._on_accepted(name, new)
         under_way = self._under_way()
-        for claim in self._claims.values():
+        for (name, _), claim in self._claims.items():
             if claim.ended is None:
-                claim.helpers &= under_way
+                claim.helpers = {each for each in claim.helpers & under_way if self._must_wait_for(name, each)}
+
+    def _must_wait_for(self, name: str, other: str) -> bool:
+        """A blocked task need not wait for another brief's task that may need a person."""
+        tasks = self._world.board.tasks
+        is_same_brief = find_recorded_brief(name, tasks) == find_recorded_brief(other, tasks)
+        return is_same_brief or tasks[other].state == TaskState.CLAIMED
 
     # --- one owner ----------------------------------------------------------------------------------------------------
 

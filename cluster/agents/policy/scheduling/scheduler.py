@@ -392,9 +392,14 @@ def compute_backoff_merge_count(task: BoardTask) -> int:
 
 
 def _iter_next_merge_candidates(board: BoardSnapshot, now: int, brief: str | None) -> Iterator[str]:
-    """Yield the tasks that may be merged next, among those of ``brief``, or else among those without a brief."""
-    possible = (name for name in chain(board.active, board.ready) if _can_be_merged_next(board.tasks[name], board, now))
-    return (name for name in possible if find_recorded_brief(name, board.tasks) == brief)
+    """Yield the tasks that may be merged next. One that waits for a person counts only for its own ``brief``."""
+    for name in chain(board.active, board.ready):
+        if not _can_be_merged_next(task := board.tasks[name], board, now):
+            continue
+        council = board.council
+        can_begin = task.state == TaskState.OPEN and council and members.is_task_role_held_or_claimed(council, task)
+        if can_begin or find_recorded_brief(name, board.tasks) == brief or _is_advancing_without_person(task, board):
+            yield name
 
 
 def _can_be_merged_next(task: BoardTask, board: BoardSnapshot, now: int) -> bool:
