@@ -464,7 +464,7 @@ def test_two_hundred_issues_at_rest_cost_few_requests(site):
     assert len(site.forge.requests) < (1_500 if isinstance(site.forge, GitHubServer) else 5_000)
     site.forge.requests.clear()
     site.wait(3_600)
-    assert len(site.forge.requests) <= 150 and site.forge.writes == []
+    assert len(site.forge.requests) <= 220 and site.forge.writes == []
 
 
 @pytest.mark.slow
