@@ -102,4 +102,4 @@ async def test_open_serves_a_page_that_signs_with_the_operators_key(operator, mo
     assert "name it with --key" in (await operator.run("open", "--project", "atlas")).stderr
     monkeypatch.setattr(open_command, "catch_stop_signals", lambda: asyncio.ensure_future(asyncio.sleep(0)))
     done = await signed(operator, "open", "--print")
-    assert re.fullmatch(r"http://127\.0\.0\.1:\d+/#token=\w{48}&to=/atlas/statechart\n", done.stdout), done.output
+    assert re.fullmatch(r"http://127\.0\.0\.1:\d+/#token=\w{48}&to=atlas\n", done.stdout), done.output

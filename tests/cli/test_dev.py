@@ -98,6 +98,7 @@ def test_a_given_cluster_comes_first_and_does_not_get_the_key(running, key, monk
 def test_the_cluster_of_a_repository_comes_first(running, key, tmp_path):
     home = repository_with_a_cluster(tmp_path)
     assert used() == ((OTHER,), home.folder / "key.pem")
+    home.nodes_folder.mkdir()  # for a cluster elsewhere, `swoosh open` would serve the page itself
     assert "`swoosh up` is not running" in swoosh("open", "--print").stderr
     assert used("--cluster", "@dev") == (DEV, key)
 
