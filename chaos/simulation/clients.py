@@ -36,6 +36,8 @@ from swoosh.state import EMPTY_PROJECT_STATE_HASH, MergeQueue
 STALENESS_SECONDS = 5.0 + 1.0
 """How old a local read may be: the default of `max_staleness`, plus the time of the answer."""
 RETRIES = Policy(budget=8.0, attempt=3.0)
+PATIENT_CLIENTS = ("c10", "c11", "c12")
+"""These have the SDK's default timeouts, and call only those nodes that are members at their first call."""
 POOLS = ("east", "west")
 ASSETS = ("disk", "vm")
 STEPS_AT_A_TIME = 3
@@ -105,10 +107,10 @@ class Clients:
             first = int(name.removeprefix("c")) % len(context.names)
             nodes = [*context.names[first:], *context.names[:first]]
             self._clients[who] = Client(
-                [f"http://{node}" for node in nodes],
+                [f"http://{node}" for node in nodes if name not in PATIENT_CLIENTS or node in context.members],
                 key=context.client_keys[role],
                 cluster_id=context.cluster_id,
-                policy=RETRIES,
+                policy=Policy() if name in PATIENT_CLIENTS else RETRIES,
                 clock=context.clock,
                 entropy=SeededEntropy(f"{context.plan.seed}/{who}"),
                 transport=RecordingHttp(context, who, self.old_requests),

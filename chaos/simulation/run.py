@@ -19,7 +19,7 @@ import msgspec
 
 from chaos.simulation import plan as plans
 from chaos.simulation.checks import CRASH, Checks, Violation
-from chaos.simulation.clients import Clients
+from chaos.simulation.clients import PATIENT_CLIENTS, Clients
 from chaos.simulation.cluster_state import (
     are_cleaned_up,
     are_effects_done,
@@ -205,7 +205,7 @@ class Simulation:
         slow = SlowMachines(spell, hosts, self._context.network, self._loop)
         settled_at = self._loop.time() + SLOW_SETTLING_SECONDS
         while self._loop.time() < settled_at:
-            self._require_step(SLOW_SETTLING_SECONDS)
+            self._require_step(SLOW_SETTLING_SECONDS + SLOW_STEP_SECONDS)
         leaderships = self._checks.leaderships
         for _ in range(SLOW_STEPS):
             self._require_step(SLOW_STEP_SECONDS)
@@ -221,11 +221,11 @@ class Simulation:
 
     def _require_step(self, seconds: float) -> None:
         """Let callers propose until a step is acknowledged. Raises Violation after so many seconds."""
-        before, numbers = self._checks.acknowledged, cycle(range(plans.PROJECTS))
+        before, callers = self._checks.acknowledged, cycle(enumerate(PATIENT_CLIENTS))
 
         def propose_and_wait() -> bool:
-            number = next(numbers)
-            self._loop.call_soon(self._perform, Step(0.0, "move", f"c{number}", with_={"project": f"p{number}"}))
+            number, client = next(callers)
+            self._loop.call_soon(self._perform, Step(0.0, "rules", client, with_={"project": f"p{number}"}))
             self._pass(1.0)
             return self._checks.acknowledged > before
 

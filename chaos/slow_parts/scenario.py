@@ -85,11 +85,11 @@ async def conduct(texts: Sequence[str], systems: Sequence[System], seconds: floa
         runs: dict[System, Figures] = {}
         for system in systems:
             run = runs[system] = await measure(system, condition, seconds, directory / f"{number}-{system}")
-            print(f"{text:26}{system:8}{run}", *run.diagnosis, sep="\n    ", flush=True)
+            print(f"{text:25} {system:8}{run}", *run.diagnosis, sep="\n    ", flush=True)
         append("slow-parts", {"condition": text, "runs": runs})
         for system in sorted(runs.keys() & {System.SWOOSH, System.HAPROXY}):
             if not _is_within_limits(condition, runs[system], runs.get(System.ETCD, runs[system])):
-                print(f"{text:26}{system:8}misses a limit")
+                print(f"{text:25} {system:8}misses a limit")
                 verdict = RunVerdict.VIOLATED
     return verdict
 

@@ -44,7 +44,7 @@ from cluster.node.refusal_log import RefusalLog
 from cluster.node.reminders import Reminders
 from cluster.node.shared_settings import JoiningSettingsComparer
 from cluster.node.signing_key import find_signing_key_problem
-from cluster.node.slow_parts import SlowPartFinder
+from cluster.node.slow_parts import MachinePart, SlowPartFinder
 from cluster.node.submitter import ProposalSubmitter
 from cluster.node.unfit_leader import LeaderFitnessMonitor
 from cluster.proposals import chart_support
@@ -254,6 +254,7 @@ class Node:
             on_contradiction=self.checkpoints.compare_hashes_and_exit,
             is_lent=self.donor.is_being_downloaded,
             recall=self.donor.cancel_download,
+            is_disk_slow=lambda: any(each.part is MachinePart.DISK for each in self.slow_parts.list_slow_parts()),
             may_write=lambda: self.raft.disk_stall_seconds is None,
         )
 

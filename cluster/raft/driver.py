@@ -209,8 +209,8 @@ class Raft:
             self._core, journal, send_raw=transport.send_unfiltered, clock=clock, keep=self._keep, install=self._install
         )
         self._handlers |= {
-            "clock": self._answer_clock_probe,
-            "clock_ok": self._on_probe_response,
+            "clock": self._on_clock_message,
+            "clock_ok": self._on_clock_message,
             "behind": self.retention.on_behind_notice,
             "installing": self.retention.on_snapshot_install_report,
             **self.reads.handlers,
@@ -683,14 +683,14 @@ class Raft:
         if accepted is not None:
             self._core.handle_filtered_message(peer_id, accepted)
 
-    def _answer_clock_probe(self, peer_id: str, message: RaftMessage) -> None:
-        self._guard.announce_term(peer_id)
-        self._skew.answer_clock_probe(peer_id, message)
-
-    def _on_probe_response(self, peer_id: str, message: RaftMessage) -> None:
-        self._skew.on_probe_response(peer_id, message)
+    def _on_clock_message(self, peer_id: str, message: RaftMessage) -> None:
         if self._members.has_accepted_store(peer_id):  # its responses to heartbeats may be waiting for its disk
             self._core.record_sign_of_life(peer_id)
+        if message["type"] == "clock":
+            self._guard.announce_term(peer_id)
+            self._skew.answer_clock_probe(peer_id, message)
+        else:
+            self._skew.on_probe_response(peer_id, message)
 
     def on_message_batch_end(self) -> None:
         self._tick()

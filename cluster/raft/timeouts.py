@@ -64,7 +64,8 @@ class AdaptiveTimeouts:
         """Proposals usually wait for the previous entry, to share a sync. That is a loss if round trips take longer."""
         self.is_starved = False
         """While this is true, the node does its routine work less often, and limits the proposals in progress."""
-        self._set_response_seconds(0.0)
+        self._sync_seconds = 0.0
+        self._set_message_seconds(0.0)
 
     def stretch(self, seconds: float) -> float:
         """Return the current value of a timeout that is ``seconds`` while nothing is slow."""
@@ -90,12 +91,10 @@ class AdaptiveTimeouts:
             round_trip = max(round_trip, delays.round_trips[leader].repeated_peak)
         is_far = round_trip >= LONG_ROUND_TRIP_SECONDS and not self.is_starved and self._are_links_slowest(peers)
         self.entries_in_flight_max = PIPELINED_ENTRIES if is_far else 1
-        self._set_response_seconds(
-            max(
-                delays.syncs.repeated_peak + ROUND_TRIPS_PER_RESPONSE * round_trip,
-                PROCESSOR_WAITS_PER_RESPONSE * processor_wait,
-                self._floor_seconds if self._clock.monotonic() < self._floor_until else 0.0,
-            )
+        floor = self._floor_seconds if self._clock.monotonic() < self._floor_until else 0.0
+        self._sync_seconds = delays.syncs.repeated_peak
+        self._set_message_seconds(
+            max(ROUND_TRIPS_PER_RESPONSE * round_trip, PROCESSOR_WAITS_PER_RESPONSE * processor_wait, floor)
         )
 
     def _are_links_slowest(self, peers: Sequence[str]) -> bool:
@@ -104,18 +103,21 @@ class AdaptiveTimeouts:
 
     def expect_delay(self, seconds: float) -> None:
         """Allow for a delay at once and for a while, because a peer that takes so long is known to be working."""
-        if seconds > self._response_seconds:
+        if seconds > self._message_seconds:
             self._floor_seconds, self._floor_until = seconds, self._clock.monotonic() + RECENT_SECONDS
-            self._set_response_seconds(seconds)
+            self._set_message_seconds(seconds)
 
     def on_failed_election(self) -> None:
         self.expect_delay(FAILED_ELECTION_GROWTH * self.election_min)
 
-    def _set_response_seconds(self, seconds: float) -> None:
+    def _set_message_seconds(self, seconds: float) -> None:
+        """Derive the timeouts from how late a message may be. Unlike a heartbeat, a response may also need a sync."""
         configured = (self.configured.election_min, self.configured.election_max)
-        self._response_seconds = min(seconds, RESPONSE_SECONDS_MAX)
+        self._message_seconds = min(seconds, RESPONSE_SECONDS_MAX)
+        self._response_seconds = min(seconds + self._sync_seconds, RESPONSE_SECONDS_MAX)
         self.election_min = max(configured[0], self._response_seconds)
         self.election_max = max(configured[1], 2 * self._response_seconds)
         is_default = configured == (ELECTION_MIN_SECONDS, ELECTION_MAX_SECONDS)
-        self.leader_silence = (self.election_min, self.election_max) if is_default else configured
+        silence = max(ELECTION_MIN_SECONDS, self._message_seconds)
+        self.leader_silence = (silence, 2 * silence) if is_default else configured
         """Holds the range of time for which a follower waits for its leader. One that a user has set is kept."""

@@ -303,6 +303,14 @@ class RocksKeyValue:
         """Make an openable copy of the store at `path`, which must not exist."""
         self.complete_checkpoint(self.begin_checkpoint(path))
 
+    def measure_write_ahead_logs(self) -> int:
+        """Return the bytes that a checkpoint would have to copy, and that `flush` moves to table files."""
+        size = 0
+        for file in glob(self.path, "*.log"):
+            with suppress(FileNotFoundError):
+                size += file.stat().st_size
+        return size
+
     def begin_checkpoint(self, path: Path) -> LinkedFiles:
         """Fix the content of a checkpoint at `path`, without waiting for the disk."""
         try:

@@ -52,6 +52,8 @@ SNAPSHOTS_KEPT = 2
 MIN_INTERVAL_SECONDS = 60.0
 FIRST_SNAPSHOT_DELAY_SECONDS = 15.0
 STALLED_WRITE_POLL_SECONDS = 0.1
+UNFLUSHED_BYTES_MAX = 8 << 20
+"""On a slow disk, a snapshot copies this much of the write-ahead log, because a flush delays the next commits."""
 MANY_REMOVED, AFTER_REMOVAL_SECONDS = 20_000, 300.0
 """After retention has removed this many records, snapshots follow each other at this interval until none is left that
 shares the files with those records. The first one flushes the deletions, which starts the compaction."""
@@ -97,6 +99,7 @@ class SnapshotTaker:
         is_lent: returns whether a peer is downloading the snapshot at an index.
         recall: ends a peer's download.
         may_write: returns False while a write would have to wait for a slow sync.
+        is_disk_slow: returns whether syncs usually take long.
     """
 
     def __init__(
@@ -115,7 +118,9 @@ class SnapshotTaker:
         is_lent: Callable[[int], bool] = lambda index: False,
         recall: Callable[[], None] = lambda: None,
         may_write: Callable[[], bool] = lambda: True,
+        is_disk_slow: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._is_disk_slow = is_disk_slow
         self._store, self._shelf, self._clock = store, shelf, clock
         self.turns, self._min_interval, self._check, self._is_lent = turns, min_interval, check, is_lent
         self._on_contradiction, self._may_write, self._recall = on_contradiction, may_write, recall
@@ -304,7 +309,7 @@ class SnapshotTaker:
         if self._scheduled is not None:
             self._scheduled.cancel()
             self._scheduled = None
-        await self._shelf.flush_before_checkpoint(self._store.kv)
+        await self._shelf.flush_before_checkpoint(self._store.kv, is_disk_slow=self._is_disk_slow())
         while not self._may_write():
             await self._clock.sleep(STALLED_WRITE_POLL_SECONDS)
         manifest = snapshot.build_manifest(machine, self._store.last_hlc)
@@ -366,9 +371,10 @@ class DiskSnapshotStorage:
                     _log.warning("a snapshot is unusable", path=str(path), error=str(error))
         return sorted(manifests, key=lambda manifest: manifest.last_applied_index)
 
-    async def flush_before_checkpoint(self, store: KeyValue) -> None:
+    async def flush_before_checkpoint(self, store: KeyValue, *, is_disk_slow: bool = False) -> None:
         assert isinstance(store, RocksKeyValue)
-        await self._run_in_thread(store.flush)
+        if not is_disk_slow or store.measure_write_ahead_logs() > UNFLUSHED_BYTES_MAX:
+            await self._run_in_thread(store.flush)
         await self._run_in_thread(lambda: shutil.rmtree(store.staging, ignore_errors=True))  # a killed node left it
 
     def create_checkpoint(self, store: KeyValue, index: int) -> None:
@@ -471,7 +477,7 @@ class MemorySnapshotStorage:
     def list_manifests(self) -> list[SnapshotManifest]:
         return [self._manifests[index] for index in sorted(self._manifests)]
 
-    async def flush_before_checkpoint(self, store: KeyValue) -> None:
+    async def flush_before_checkpoint(self, store: KeyValue, *, is_disk_slow: bool = False) -> None:
         store.flush()
 
     def create_checkpoint(self, store: KeyValue, index: int) -> None:

@@ -153,8 +153,8 @@ async def test_entries_applied_during_the_flush_are_in_the_snapshot(
     node.apply(20)
     flush = node.shelf.flush_before_checkpoint
 
-    async def prepare(store: KeyValue) -> None:
-        await flush(store)
+    async def prepare(store: KeyValue, **how: bool) -> None:
+        await flush(store, **how)
         node.apply(25)
 
     monkeypatch.setattr(node.shelf, "flush_before_checkpoint", prepare)
@@ -388,6 +388,16 @@ async def test_an_interrupted_snapshot_is_removed_at_the_start(rocks: Node, tmp_
     again = SnapshotTaker(rocks.store, shelf, history().chart, rocks.clock)
     assert again.newest_manifest == shelf.list_manifests()[0]
     assert (await again.take_snapshot(rocks.machine)).last_applied_index == 20
+
+
+async def test_a_snapshot_on_a_slow_disk_is_whole_without_a_flush(rocks: Node) -> None:
+    rocks.apply(10)
+    taker = SnapshotTaker(rocks.store, rocks.shelf, history().chart, rocks.clock, is_disk_slow=lambda: True)
+    manifest = await taker.take_snapshot(rocks.machine)
+    rocks.apply(20)
+    assert not list(rocks.shelf.get_snapshot_path(10).glob("*.sst"))
+    with open_snapshot_store(rocks.shelf.get_snapshot_path(10)) as copy:
+        assert Machine(history().chart, rocks.machine.cluster_id, Store(copy)).cluster_hash == manifest.cluster_hash
 
 
 @pytest.mark.usefixtures("mounted")

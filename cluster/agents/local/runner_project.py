@@ -36,7 +36,14 @@ async def choose_project_for_repository(
         _require_accepted(trial)
     taken = {row["project"] for row in rows}
     known, wanted = await _map_projects_to_addresses(client, rows), normalize_repository_address(repository)
-    own = [name for name, addresses in known.items() if _is_current_address(wanted, addresses)]
+    reported = [name for name, addresses in known.items() if _is_current_address(wanted, addresses)]
+    # Only a runner vouches for a later address, and it must not draw another repository's invitation to its project.
+    own = [name for name in reported if name == named or normalize_repository_address(known[name][0]) == wanted]
+    if reported and not own and named is None:
+        raise ValueError(
+            f"the project {reported[0]} was made for {known[reported[0]][0]}, and reports that this has moved to "
+            f"{repository}. If that is so, add --project {reported[0]}. Otherwise name a new project with --project"
+        )
     for name, addresses in () if own or named else known.items():
         if wanted in map(normalize_repository_address, addresses):
             raise ValueError(
