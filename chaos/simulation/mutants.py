@@ -378,7 +378,7 @@ MUTANTS: dict[str, Mutant] = {
     "forget-the-vote": Mutant(
         "a restarted node votes again in its term",
         _forget_the_vote,
-        "tests/raft/test_journal.py::test_a_vote_is_durable_when_it_is_cast",
+        "tests/raft/test_journal.py::test_a_vote_is_durable_after_one_sync_with_its_term",
     ),
     "count-every-sync": Mutant(
         "a node that lost its last batch counts up to its number",

@@ -112,6 +112,17 @@ def test_a_repository_has_one_project_whatever_its_address_looks_like(site):
     assert "the URL that you would clone" in invite("team/atlas")
     assert "only an admin" in invite("https://localhost/team/ledger", f"--key {site.cluster.keys / 'operator.pem'}")
 
+    moved = json.dumps({"id": "7", "address": "https://localhost/team/ledger"})
+    reported = site.admin.tries(
+        f"swoosh propose REPOSITORY_IDENTIFIED --project atlas --inputs '{moved}' --cluster my-cluster "
+        f"--key {site.cluster.keys / 'operator.pem'}"
+    )
+    assert reported.returncode == 0, reported.stderr
+    assert "If that is so, add --project atlas" in invite("https://localhost/team/ledger")
+    assert invite("https://localhost/team/ledger", "--project atlas") == "atlas"
+    assert invite("https://localhost/team/ledger", "--project ledger") == "ledger"
+    assert invite("https://localhost/team/ledger") == "ledger"
+
 
 @pytest.mark.extended
 def test_a_start_that_fails_says_why_and_can_be_repeated(site):
