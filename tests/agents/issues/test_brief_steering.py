@@ -125,7 +125,8 @@ def test_each_comment_without_effect_gets_its_reason(planned):
         "Looks good": "comment `/swoosh accept`",
     }
     for comment, reason in reasons.items():
-        assert reason in planned.write(comment), comment
+        reply = planned.write(comment)
+        assert reason in reply and "\N{REPLACEMENT CHARACTER}" not in reply, comment
     assert sum(bool(planned.write("Thank you for your message")) for _ in range(5)) == PLAIN_REPLIES_MAX - 1
     planned.story.add("a")
     assert "The cluster has refused it" in planned.write("/swoosh accept") and planned.goal.state == "DONE"

@@ -163,7 +163,8 @@ def _format_tasks(facts: IssueFacts) -> Iterator[str]:
 def _format_plan(view: IssueView, facts: IssueFacts, goal: BoardTask) -> Iterator[str]:
     plan, tasks, page = describe_proposed_brief_plan(goal), get_pending_proposal(goal), facts.project.page_advice
     assert plan, "it has a marker"
-    yield f"**SWOOSH: the plan for revision {plan.revision} of this brief waits for you.**"
+    subject = f"revision {plan.revision} of this brief" if plan.revision > 1 else "this brief"
+    yield f"**SWOOSH: {'a new' if goal.past_verdicts else 'the'} plan for {subject} waits for you.**"
     yield from _format_list([*_describe_proposed_tasks(tasks)], "### Tasks", _PLAN_LIST_CHARS_MAX)
     yield from _format_list([*_describe_criteria(plan.criteria)], "### Criteria", _PLAN_LIST_CHARS_MAX)
     yield from _format_list(plan.unquoted, UNQUOTED_HEADING)
@@ -176,13 +177,13 @@ def _format_plan(view: IssueView, facts: IssueFacts, goal: BoardTask) -> Iterato
     if any(each.acceptance for each in tasks):
         yield "The plan proposes acceptance commands, which are not run if you accept it here."
     own = escape_as_one_line(format_name_list(brief_steering.list_own_accounts(view, facts)))
-    yield f"SWOOSH has the token of {own}, who can therefore accept it only {page}."
+    yield f"An acceptance by {own} does not count here, since SWOOSH has that token. You can also accept {page}."
 
 
 def _describe_proposed_tasks(tasks: Sequence[ProposedTask]) -> Iterator[str]:
     for each in tasks:
         after = f" (after {', '.join(each.after)})" if each.after else ""
-        line = f"`{each.id}`: **{to_short_line(each.title)}**{after} {each.text}"
+        line = f"`{each.id}`: **{to_short_line(each.title)}**{after} — {each.text}"
         yield to_short_line(line, _PLAN_LIST_CHARS_MAX // len(tasks) - 10)
 
 

@@ -12,7 +12,12 @@ from dataclasses import dataclass
 from cluster.agents.forges.policy.comments import add_comment_marker
 from cluster.agents.forges.policy.items import ForgeComment
 from cluster.agents.issues.policy.issue_view import STATUS, IssueView
-from cluster.agents.policy.inert_text import format_safe_block_quote, sanitize_forge_markdown
+from cluster.agents.policy.inert_text import (
+    ZERO_WIDTH_SPACE,
+    format_safe_block_quote,
+    sanitize_for_forge,
+    sanitize_forge_markdown,
+)
 from cluster.agents.policy.text import to_one_line, to_short_line
 
 
@@ -79,7 +84,8 @@ def post_reply(view: IssueView, found: IneffectiveComment) -> Iterator[PostIssue
     """Yield the reply to a comment that has no effect, unless it has one."""
     comment = found.comment
     heading = f"**SWOOSH: this comment of {escape_as_one_line(comment.by)} has no effect.**"
-    quoted = format_safe_block_quote(to_short_line(sanitize_forge_markdown(comment.text)))
+    redacted = sanitize_for_forge(comment.text).replace(ZERO_WIDTH_SPACE, "")  # a secret that is cut is not found
+    quoted = format_safe_block_quote(to_short_line(redacted))
     return post_once(view, f"reply {comment.id}", (heading, quoted, found.why))
 
 

@@ -56,8 +56,8 @@ class NewGoal:
             raise ValueError("the goal is empty; say in a sentence what you want")
         if len(whole) > limits.BRIEF_CHARS_MAX:
             raise ValueError(
-                f"the goal has {len(whole):,} characters, and may have {limits.BRIEF_CHARS_MAX:,}; commit the text as "
-                "a file, and name that file in the goal"
+                f"the text has {len(whole):,} characters, and may have {limits.BRIEF_CHARS_MAX:,}; commit it as a "
+                "file, and name that file instead"
             )
         first, _, rest = whole.partition("\n")
         title = to_one_line(re.sub(r"\A#+ +", "", first))

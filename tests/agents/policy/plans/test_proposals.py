@@ -187,7 +187,7 @@ def test_the_id_of_a_goal_depends_on_its_whole_text_alone():
     assert NewGoal.from_text("a " * 300).text == ("a " * 300).strip()
 
 
-@pytest.mark.parametrize(("text", "why"), [(" \n", "empty"), ("x" * 70_000, "commit the text")], ids=range(2))
+@pytest.mark.parametrize(("text", "why"), [(" \n", "empty"), ("x" * 70_000, "commit it as a")], ids=range(2))
 def test_a_goal_that_the_board_cannot_take_is_refused(text, why):
     with pytest.raises(ValueError, match=why):
         NewGoal.from_text(text)
