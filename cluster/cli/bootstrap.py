@@ -127,8 +127,9 @@ def restore(connection: CommandConnection, path: Path, source: Path, yes: bool) 
         print_message(f"Reading and verifying {source}.")
         with restoring.load_earlier_state(directory, choose_state_loader(source)) as earlier:
             _warn_of_losses(directory, earlier)
-            if not yes:
-                click.confirm("Is the old cluster stopped for good?", abort=True, err=True)
+            question = "Is the old cluster stopped for good, or is this a rehearsal in a copy of its directory?"
+            if not yes and not click.confirm(question, err=True):
+                exit_with_error(f"nothing was restored, so commands with {path} still act on {directory.cluster_id}")
             print_message("Packing the data for the nodes.")
             replaced_keys = restoring.stage_restore(directory, earlier, SystemClock(), SystemEntropy()).replaced_keys
         result = {"cluster_id": directory.cluster_id, "index": earlier.origin.index}

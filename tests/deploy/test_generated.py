@@ -188,6 +188,8 @@ def test_a_converted_node_keeps_its_folder_until_a_restore(tmp_path, platform, f
     edit(directory.settings_path, "disks: {}", "disks: {node-2: /mnt/own}")
     assert disk in (prepare(path) / file).read_text()
     nobody = f"http://127.0.0.1:{find_free_port()}"
+    declined = swoosh("restore", path, path / "node-1", "--endpoint", nobody, input="n\n")
+    assert declined.exit_code == 1 and f"still act on {open_directory(path).cluster_id}" in declined.output
     assert "of node-2 (/mnt/own)." in run_command("restore", path, path / "node-1", "--yes", "--endpoint", nobody)
     assert disk not in (prepare(path) / file).read_text()
 
