@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from shlex import quote
 from typing import NamedTuple
@@ -85,7 +85,17 @@ def prepare_directory(directory: PlatformDirectory, clock: Clock) -> Preparation
     _record_endpoints(directory, endpoint)
     folders = [each for job in (helper, backup) for each in sorted(job.folder.iterdir()) if is_dir(each)]
     left_out = (f"{each} is left out; only the files directly in {each.parent} are applied" for each in folders)
-    return Preparation(cluster, [*checked.warnings, *directory.platform.list_warnings(cluster), *left_out])
+    warnings = [*checked.warnings, *directory.platform.list_warnings(cluster), *left_out]
+    return Preparation(cluster, [*warnings, *_warn_of_new_tls_key(directory)])
+
+
+def _warn_of_new_tls_key(directory: PlatformDirectory) -> Iterator[str]:
+    earlier = set(map(pins.extract_pin, directory.summary.earlier_endpoints))
+    if earlier - {None, pins.extract_pin(directory.endpoint)}:
+        yield (
+            "the TLS key for callers changes, which cuts off invited machines that have pinned it. In their clones, "
+            f"run `swoosh up` with their options and `--join {directory.endpoint} --key .git/swoosh/key.pem`"
+        )
 
 
 def _record_endpoints(directory: PlatformDirectory, endpoint: str) -> None:

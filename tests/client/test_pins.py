@@ -8,7 +8,7 @@ import pytest
 from aiohttp import web
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from cluster.agents.local.pinned_key import add_known_tls_pin_to_addresses
+from cluster.agents.local.pinned_key import add_known_tls_pin_to_addresses, strip_pin_if_certificate_is_trusted
 from cluster.http.authorisation import requires
 from cluster.runtime.clock import SystemClock
 from cluster.security.permissions import Permission
@@ -87,6 +87,17 @@ async def test_another_key_gets_no_request_on_any_way_even_if_its_authority_is_t
         await transport.close()
         await upstream.close()
     assert seen == [None] * 3
+
+
+async def test_a_pin_gives_way_only_to_a_trusted_certificate_with_its_key(tmp_path, monkeypatch):
+    authority = Authority(tmp_path)
+    authority.issue()
+    async with server(authority) as (url, _):
+        ours, other = pins.add_pin(url, pin_of(authority)), pins.add_pin(url, ANOTHER)
+        assert await strip_pin_if_certificate_is_trusted(ours, SystemClock()) == ours
+        monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
+        assert await strip_pin_if_certificate_is_trusted(ours, SystemClock()) == url
+        assert await strip_pin_if_certificate_is_trusted(other, SystemClock()) == other
 
 
 async def test_a_typed_address_keeps_the_pin_unless_it_is_the_url_of_a_proxy(tmp_path):

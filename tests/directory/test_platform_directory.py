@@ -140,6 +140,14 @@ def test_tls_needs_a_sealed_key_and_changes_the_address(directory):
     assert (directory.endpoint, cluster.tls_names) == (f"https://{pin}@127.0.0.1:8080", ("localhost", "127.0.0.1"))
     assert "tls.key.age" in cluster.config.digests and "authority.crt" not in cluster.config.digests
 
+    (directory.path / "bootstrap.json").touch()
+    assert "--join" not in run_command("prepare", directory.path)
+    authority.issue()
+    pin = pin_of(authority)
+    run_command("keys", "seal", authority.key, "--into", directory.path)
+    authority.key.unlink()
+    assert f"--join https://{pin}@127.0.0.1:8080" in run_command("prepare", directory.path)
+
 
 def test_a_running_cluster_keeps_its_addresses_until_an_apply_has_finished(directory, unused_tcp_port_factory):
     urls = [f"http://127.0.0.1:{unused_tcp_port_factory()}" for _ in range(3)]

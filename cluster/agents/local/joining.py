@@ -28,7 +28,7 @@ from cluster.agents.local.membership import (
     parse_repository_name,
     require_no_own_cluster,
 )
-from cluster.agents.local.pinned_key import PresentedTlsKey, probe_server_key
+from cluster.agents.local.pinned_key import PresentedTlsKey, probe_server_key, strip_pin_if_certificate_is_trusted
 from cluster.agents.local.project import read_repository_address
 from cluster.agents.policy.refusals import explain_unaccepted_step
 from cluster.agents.receipts.registry import propose_with_certificate
@@ -109,7 +109,9 @@ async def join_by_invitation(
             home.record_admin_keys(await list_admin_keys(client))
             runners = (await Board(client, invitation.project).excerpt()).queue.runners
         await run_git_in_folder(home.top, "config", "swoosh.remote", remote)
+        endpoints = invitation.endpoints
         if invitation.is_for_runner:
+            endpoints = tuple([await strip_pin_if_certificate_is_trusted(each, clock) for each in endpoints])
             get_runner_marker_path(home).touch()
         else:
             get_runner_marker_path(home).unlink(missing_ok=True)
@@ -118,7 +120,7 @@ async def join_by_invitation(
             get_check_disabled_marker_path(home).touch()  # whether the project has a check is not for it to guess
         home.prepare_key_replacement(new_key=key)
         detach_copy_from_original(home)
-        home.store_cluster_membership(ClusterMembershipFile(invitation.endpoints, invitation.project), key)
+        home.store_cluster_membership(ClusterMembershipFile(endpoints, invitation.project), key)
 
 
 async def _find_shared_remote(home: RepositoryHome, invitation: InvitationToken, named: str | None) -> str:

@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import ssl
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from enum import Enum, auto
 from pathlib import Path
@@ -100,18 +102,34 @@ class PresentedTlsKey(Enum):
     NOTHING = auto()
 
 
+async def _shake_hands(endpoint: str, context: ssl.SSLContext, clock: Clock) -> None:
+    place = urlsplit(endpoint)
+    connecting = asyncio.open_connection(place.hostname, place.port or 443, ssl=context)
+    _, writer = await run_with_timeout(clock, HANDSHAKE_TIMEOUT_SECONDS, connecting)
+    writer.transport.abort()
+
+
 async def probe_server_key(endpoint: str, pin: str, clock: Clock) -> PresentedTlsKey:
     """Perform a TLS handshake with the server, and return which key it presents. Send no request."""
-    place = urlsplit(endpoint)
     try:
-        connecting = asyncio.open_connection(place.hostname, place.port or 443, ssl=pins.build_pinned_ssl_context(pin))
-        _, writer = await run_with_timeout(clock, HANDSHAKE_TIMEOUT_SECONDS, connecting)
+        await _shake_hands(endpoint, pins.build_pinned_ssl_context(pin), clock)
     except pins.PinMismatchError:
         return PresentedTlsKey.ANOTHER_KEY
     except (OSError, UnicodeError):
         return PresentedTlsKey.NOTHING
-    writer.transport.abort()
     return PresentedTlsKey.THE_KEY
+
+
+async def strip_pin_if_certificate_is_trusted(endpoint: str, clock: Clock) -> str:
+    """Return ``endpoint`` without its pin if the server has that key, in a certificate that this machine trusts.
+
+    Unlike the pin, that trust outlasts a renewal with a new key.
+    """
+    if (pin := pins.extract_pin(endpoint)) and await probe_server_key(endpoint, pin, clock) is PresentedTlsKey.THE_KEY:
+        with suppress(OSError):
+            await _shake_hands(endpoint, ssl.create_default_context(), clock)
+            return pins.strip_pin(endpoint)
+    return endpoint
 
 
 async def add_known_tls_pin_to_addresses(typed: Sequence[str], known: Sequence[str], clock: Clock) -> tuple[str, ...]:
