@@ -27,6 +27,8 @@ _NODE_DETAIL_PATTERN = re.compile(
     r"(?m)^ *+(?:at .*:\d+:\d+\)?(?: …)?|# (?:suites|cancelled|skipped|todo|duration_ms) [\d.]+)$"
 )
 """This matches the stack frames and statistics with which Node's test runners end their output."""
+_PYTEST_DIFF_PATTERN = re.compile(r"(?m)^(FAILED .*)(?:\n .*)+")
+"""This matches a line of pytest's summary, in the first group, and the diff that follows it where CI is set."""
 _LONG_STACK_PATTERN = re.compile(r"(?m)^(([ \t]++)at .*[\d)]\n\2at .*[\d)]$)(?:\n\2at .*[\d)]$){2,}")
 """This matches a stack trace of Node or Java, which follows its error. The first group has the two innermost frames."""
 
@@ -90,8 +92,9 @@ def to_short_line(text: str, chars: int = SHORT_LINE_CHARS_MAX) -> str:
 
 
 def to_short_reason(text: str) -> str:
-    """Shorten the reason for a failure like ``to_short_line``, without separator rows and Node's stack frames."""
-    return to_short_line(_SEPARATOR_ROW_PATTERN.sub("", _NODE_DETAIL_PATTERN.sub("", text)))
+    """Shorten the reason for a failure like ``to_short_line``, without separator rows, stack frames and diffs."""
+    plain = _PYTEST_DIFF_PATTERN.sub(r"\1", _NODE_DETAIL_PATTERN.sub("", text))
+    return to_short_line(_SEPARATOR_ROW_PATTERN.sub("", plain))
 
 
 def format_name_list(names: Sequence[str], most: int = 30) -> str:

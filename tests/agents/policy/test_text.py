@@ -41,3 +41,8 @@ def test_a_long_stack_trace_leaves_room_for_its_error():
     assert last == "Error: no such table\n    at step0 (lib/a.js:0:1)\n    at step1 (lib/a.js:1:1) …"
     assert to_short_reason(last) == "Error: no such table"
     assert text.sanitize_last_lines(output, 40, 2_000) == output
+
+
+def test_a_short_reason_leaves_out_the_diff_in_the_summary_of_pytest():
+    failed = "FAILED test_slug.py::test_dash - assert 'a+b' == 'a-b'"
+    assert to_short_reason(f"{failed}\n  - a-b\n  ?  ^\n  + a+b\n  ?  ^\n1 failed") == f"{failed} 1 failed"
