@@ -118,7 +118,8 @@ class _ProjectWaitReasonFinder:
         if not has_council and not regions.tasks.entries:
             add = SuggestedCommand("To add a task", self._format_command("task", "add", "Say what should be done"))
             council = SuggestedCommand("To elect a council instead", "swoosh transitions COUNCIL_PROFILES_LOADED")
-            yield WaitReason(UNUSED_PROJECT_WAIT_TEXT, ResponsibleParty.OPERATOR, "TASKS_ADDED", (add, council))
+            remedies = (add,) if regions.tasks.queue and regions.tasks.queue.runners else (add, council)
+            yield WaitReason(UNUSED_PROJECT_WAIT_TEXT, ResponsibleParty.OPERATOR, "TASKS_ADDED", remedies)
 
     def replace_wait_if_window_never_opens(self, awaited: WaitReason) -> WaitReason:
         """Replace the wait ``awaited`` if the time window of its transition never opens.

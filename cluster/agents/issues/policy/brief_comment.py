@@ -104,8 +104,12 @@ def _format_status(view: IssueView, facts: IssueFacts, refusals: Sequence[Refuse
 
 def _format_headline(facts: IssueFacts, goal: BoardTask) -> Iterator[str]:
     if goal.is_checklist_brief:
-        finished = [task.is_finished for task in facts.work.values() if not task.goal]
-        yield f"**SWOOSH: {sum(finished)} of {format_count_with_noun(len(finished), 'task')} finished.**"
+        tasks = [task for task in facts.work.values() if not task.goal]
+        dropped = sum(task.state == TaskState.DROPPED for task in tasks)
+        finished = (
+            f"{sum(task.is_finished for task in tasks) - dropped} of {format_count_with_noun(len(tasks), 'task')}"
+        )
+        yield f"**SWOOSH: {finished} finished{f', {dropped} dropped' if dropped else ''}.**"
         yield "The checkboxes of this issue are read as tasks, so it is not planned or verified."
     else:
         status = derive_brief_status(facts.name, facts.board)

@@ -155,7 +155,7 @@ def explain_wait_from_status(status: TaskStatus) -> str | None:
         case NoMatchingMember():
             return describe_missing_council_member(status)
         case WaitingForCouncilCycle(obstacle, last):
-            return _WAIT_PHRASE_BY_OBSTACLE.get(obstacle, "waits for the next plan") + (
+            return _WAIT_PHRASE_BY_OBSTACLE.get(obstacle, "waits for the council's next cycle") + (
                 f"; {describe_last_return_reason(last)}" if last else ""
             )
         case ApprovedByCouncil():

@@ -48,11 +48,11 @@ def test_each_task_says_what_it_waits_for():
     story.solo.tick(45_000)
     assert {name: explain_task_wait(name, story.board) for name in story.board.tasks} == {
         "api": "approved, and waits for REVERB",
-        "db": "waits for the next plan; it was read",
+        "db": "waits for the council's next cycle; it was read",
         "ui": "waits for the work window",
         "spec": "waits for an agent in the role test, since carol is absent",
         "guide": "it is for the role dcos, which no member of the council can have",
-        "late": "waits for the next plan",
+        "late": "waits for the council's next cycle",
     }
     needs = [(need.kind, need.task, need.command) for need in BoardNeedsCollector(story.source)]
     assert needs == [("role", "spec", "swoosh agent --role test --agent NAME --project atlas"), ("role", "guide", None)]
