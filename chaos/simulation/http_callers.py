@@ -18,6 +18,7 @@ from cluster.network.outbound import BOOTSTRAP_HEADER, OutboundCall, Unreachable
 from cluster.network.outbound import Reply as OutsideReply
 from cluster.runtime.clock import Clock, WakeupSignal, wait_for_future_or_deadline
 from cluster.storage.bootstrap import Bootstrap
+from swoosh.client.retry import AttemptStatus, classify_reply
 from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost, StreamRefused
 
 LATENCY = (0.0002, 0.003)
@@ -49,7 +50,7 @@ class ClientHttp:
             raise ResponseLost(f"{url}: no answer within {timeout} s")
         raw = request_bytes(method, url.partition(parts.netloc)[2] or "/", headers, body or b"")
         answer = server.ask(raw)
-        if fate > 1 - rates.doubled:
+        if is_doubled := fate > 1 - rates.doubled:
             clock.call_later(context.chance.between(0.0, 1.0, "again", *draw), lambda: _repeat(server, raw))
         if (
             not await wait_for_future_or_deadline(clock, deadline, answer)
@@ -60,7 +61,11 @@ class ClientHttp:
         await clock.sleep(context.chance.between(*LATENCY, "back", *draw))
         if not data:
             raise ResponseLost(f"{url}: the connection was closed")
-        return reply_of(data)
+        reply = reply_of(data)
+        if is_doubled and body is not None and classify_reply(reply) is AttemptStatus.NOT_ADMITTED:
+            # That holds only for one copy. A proxy that repeats requests must not pass it on; see haproxy.cfg.
+            raise ResponseLost(f"{url}: a repeat of the request may still be applied")
+        return reply
 
     async def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
         context, clock, parts = self._context, self._clock, urlsplit(url)
