@@ -116,16 +116,17 @@ class SlowPartFinder:
                 seconds = max(delays.round_trips[peer].minimum, delays.transfers[peer].repeated_peak)
                 yield SlowPart(MachinePart.LINK, round(seconds, 3), peer)
 
-    def _measure_usual_delays(self) -> UsualDelays:
+    def _measure_usual_delays(self, choose: Callable[[float, float], float]) -> UsualDelays:
+        """``choose`` takes the usual or the last sync, since the nodes' medians follow a change at different times."""
         delays = self._delays
         link = delays.find_round_trip_to_majority(self._peers(), lambda each: each.minimum)
-        return UsualDelays(delays.syncs.median, link, delays.processor_waits.median)
+        return UsualDelays(choose(delays.syncs.median, delays.syncs.last_seconds), link, delays.processor_waits.median)
 
     def build_report(self) -> UsualDelays | msgspec.UnsetType:
         """Return the delays that this node would have as the leader, if it has seen enough to tell."""
         if not self._delays.syncs.is_known:
             return msgspec.UNSET
-        now, then = self._measure_usual_delays(), self._as_leader
+        now, then = self._measure_usual_delays(max), self._as_leader
         if self._clock.monotonic() >= self._handed_over_at + REMEMBERED_SECONDS:
             return now
         return UsualDelays(now.disk, max(now.link, then.link), max(now.processor, then.processor))
@@ -135,7 +136,7 @@ class SlowPartFinder:
 
     def choose_faster_member(self, candidates: Callable[[], Sequence[str]]) -> str | None:
         """Return a member to which this leader should hand over now, if there is one. Call this regularly."""
-        own, now, reports = self._measure_usual_delays(), self._clock.monotonic(), self._reports()
+        own, now, reports = self._measure_usual_delays(min), self._clock.monotonic(), self._reports()
         self._faster_since = {
             member: self._faster_since.get(member, now)
             for member in (candidates() if own.is_slow else ())

@@ -40,6 +40,10 @@ class DelaySamples:
         return self._samples[-1].ended_at if self._samples else float("-inf")
 
     @property
+    def last_seconds(self) -> float:
+        return self._samples[-1].seconds if self._samples else 0.0
+
+    @property
     def repeated_peak(self) -> float:
         """Return the longest delay that has recently occurred twice. A single pause does not predict another."""
         return sorted([0.0, 0.0, *self._list_delays(RECENT_SECONDS)])[-2]

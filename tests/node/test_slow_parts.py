@@ -78,3 +78,16 @@ def test_a_node_that_was_starved_as_the_leader_does_not_look_fast_as_a_follower(
     assert list(filter(None, run(0.08))) == ["n2"]
     list(run(0.0))
     assert (finder.list_slow_parts(), finder.build_report().processor) == ([], 0.08)
+
+
+@pytest.mark.parametrize("now", [0.001, 1.2])
+def test_disks_that_have_become_equal_cause_no_handover(now):
+    clock = ManualClock()
+    own, other = ObservedDelays(clock), ObservedDelays(clock)
+    follower = SlowPartFinder(other, tuple, dict, clock)
+    leader = SlowPartFinder(own, tuple, lambda: {"n2": follower.build_report()}, clock)
+    for number in range(30):
+        clock.advance(3)
+        own.syncs.record(1.2 if number < 15 else now)
+        other.syncs.record(0.001 if number < 15 else now)
+        assert number < 15 or leader.choose_faster_member(lambda: ["n2"]) is None
