@@ -45,6 +45,8 @@ def nodes():
 async def balancer(nodes, start, tmp_path):
     async with AsyncExitStack() as stack:
         servers = [await stack.enter_async_context(RawTestServer(node.respond)) for node in nodes]
+        for each in servers:  # once this is answered, the server has also accepted the last probes
+            stack.push_async_callback(ask, "GET", each.make_url("/health/live"))
         stack.callback(nodes[0].released.set)
         haproxy = Haproxy.of_nodes(tmp_path, [str(each.make_url("")) for each in servers])
         # A probe that arrived while a server shuts down would leave its connection open.

@@ -4,9 +4,9 @@ import pytest
 
 from chaos.slow_parts.conditions import parse_condition
 from chaos.slow_parts.scenario import System, measure
-from tests.helpers.needs import needs, needs_root
+from tests.helpers.needs import needs
 
-pytestmark = [needs("haproxy", "strace", "ip"), needs_root]
+pytestmark = [needs("haproxy", "strace", "ip"), pytest.mark.needs_root]
 
 
 async def test_slow_disks_and_links_behind_the_balancer(tmp_path):
