@@ -47,7 +47,7 @@ class Site(SystemClock):
 
     def __init__(self, server=GitHubServer, solo=None):
         self.loop, self.solo = VirtualLoop(), solo or _project().fork()
-        self._start_ms = self.solo.now_ms
+        self._start_ms, self.project, self.queue = self.solo.now_ms, self.solo.project, MergeQueue()
         self.forge = server(self)
         self.forge.step_ms = 0
         self.said, self.sent, self.running, self.listeners = [], [], [], []
@@ -166,7 +166,7 @@ class HelperBoard(Board):
     """A helper's board. Other helpers run while a step is on its way, and while its answer is."""
 
     def __init__(self, site):
-        super().__init__(SimpleNamespace(state=self._state), site.solo.project)
+        super().__init__(SimpleNamespace(state=self._state), site.project)
         self._site, self._read = site, (None, None)
 
     async def _state(self, project, projection):
@@ -179,7 +179,7 @@ class HelperBoard(Board):
         if self._read[0] is not board:
             self._read = (
                 board,
-                FullBoardSnapshot(BoardSnapshot(board.rules, self._site.tasks), MergeQueue(), ProjectUsage()),
+                FullBoardSnapshot(BoardSnapshot(board.rules, self._site.tasks), self._site.queue, ProjectUsage()),
             )
         return self._read[1]
 

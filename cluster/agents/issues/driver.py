@@ -128,7 +128,7 @@ class IssueSync:
         self._board, self._forge, self._clock, self._say = board, forge, clock, say
         self._is_on_base_branch = is_on_base_branch
         self._reader = IssueReader(forge, clock, *([BRIEF_ISSUE_LABEL] if only_brief else [BOARD_BRIEF_LABEL, label]))
-        self._writer, self._obstacles = IssueWriter(board, forge, clock, say), ObstacleHistory(clock.monotonic())
+        self._writer, self._obstacles = IssueWriter(board, forge, clock), ObstacleHistory(clock.monotonic())
         self._project, self._only_brief = ProjectFacts(board.project, may_judge), only_brief
         self._briefs: tuple[BoardSnapshot | None, dict[int, str]] = None, {}
         self._followed: dict[int, _TrackedIssue] = {}
@@ -278,6 +278,9 @@ class IssueSync:
             self._track_issue(number)
         facts = {number: self._gather_facts(each, board) for number, each in self._followed.items()}
         unfinished = [number for number in facts if not all(task.is_finished for task in facts[number].work.values())]
+        in_work = [each for each in facts if any(task.state == TaskState.CLAIMED for task in facts[each].work.values())]
+        for number in await self._reader.find_deleted_issues(in_work):
+            self._followed[number].is_outdated = True
         for number, is_labelled in (await self._reader.poll_changed_issues(unfinished)).items():
             is_wanted = is_labelled or self._find_name(number, board) in board.tasks
             if number in self._followed or (is_wanted and not self._only_brief):
@@ -304,6 +307,7 @@ class IssueSync:
         runners = snapshot.queue.runners.machines.values() if snapshot.queue.runners else ()
         self._project = replace(
             self._project,
+            has_runners=bool(snapshot.queue.runners),
             runner_accounts=frozenset(each.forge_user for each in runners if each.forge_user),
             obstacles=self._obstacles.select_lasting(needs, now),
             recent_obstacles=self._obstacles.list_recent_topics(now),

@@ -21,6 +21,8 @@ FULL_SCAN_INTERVAL_SECONDS = 600.0
 """Sets the interval at which all labelled issues are listed, because only a full list shows that an issue was
 deleted or moved.
 """
+DELETION_CHECK_SECONDS = 60.0
+"""Sets how often an issue is looked up while an agent works on it. Others are read whenever their status changes."""
 UNLABELLED_LOOKUPS_PER_SCAN = 5
 """Sets how many unlabelled issues each full scan reads one by one.
 
@@ -49,6 +51,7 @@ class IssueReader:
         self._known: dict[int, tuple[tuple[ForgeEvent, ...], ForgeIssue]] = {}
         """The events of each issue that was viewed, and the newest copy of the issue that was read after them."""
         self._since_ms, self._sweep_at, self._sweeps = 0, clock.monotonic(), 0
+        self._deletion_check_at = clock.monotonic() + DELETION_CHECK_SECONDS
 
     async def load_repository(self) -> ForgeRepository:
         """Return the repository. It is read from the forge only once."""
@@ -77,6 +80,21 @@ class IssueReader:
         found = await self._forge.list_changed_issues(self._since_ms)
         self._since_ms = max([self._since_ms, *(each.updated_ms for each in found)])
         return self._record_changed_issues(found)
+
+    async def find_deleted_issues(self, numbers: Sequence[int]) -> list[int]:
+        """Return those of the issues that were deleted or moved. Return none until the next check is due."""
+        if self._clock.monotonic() < self._deletion_check_at:
+            return []
+        self._deletion_check_at, deleted = self._clock.monotonic() + DELETION_CHECK_SECONDS, []
+        for number in numbers:
+            try:
+                await self._forge.issue(number)
+            except ForgeItemNotFound:
+                self._known.pop(number, None)
+                deleted.append(number)
+            except ForgeError:  # one issue must not hold up the others, and the poll reports what concerns them all
+                break
+        return deleted
 
     async def _scan_all_labelled_issues(self, unfinished: Sequence[int]) -> dict[int, bool]:
         """List all labelled issues, and return those that may have changed, as ``poll_changed_issues`` does.

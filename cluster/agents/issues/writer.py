@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 
 from cluster.agents.forges.comment_claims import COMMENT_CLAIM_SECONDS, CommentClaims
@@ -11,21 +11,23 @@ from cluster.agents.forges.policy.items import ForgeComment
 from cluster.agents.forges.policy.polling import ForgeWriteRateLimit
 from cluster.agents.issues.policy import due
 from cluster.agents.issues.policy.facts import IssueFacts
-from cluster.agents.issues.policy.issue_view import IssueView
+from cluster.agents.issues.policy.issue_view import STATUS, IssueView
 from cluster.agents.issues.policy.writes import (
     CloseIssue,
     DeleteDuplicateComment,
     IssueWrite,
     PostIssueComment,
     WriteStatusComment,
+    format_continued_status,
     get_new_comment_marker,
 )
-from cluster.agents.policy.text import to_short_line
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
 
 STATUS_EDIT_INTERVAL_SECONDS = 10.0
 """Sets the minimum time between two writes of the same status comment on an issue."""
+ABANDONED_STATUS_SECONDS = 30.0
+"""If another account's status comment stays outdated for this long, no process with that account follows the issue."""
 
 
 class CommentUnderWay(Exception):
@@ -35,8 +37,8 @@ class CommentUnderWay(Exception):
 class IssueWriter:
     """Makes the writes that the policy finds. Those of one issue are made in their order."""
 
-    def __init__(self, board: Board, forge: Forge, clock: Clock, say: Callable[[str], None]) -> None:
-        self._forge, self._clock, self._say = forge, clock, say
+    def __init__(self, board: Board, forge: Forge, clock: Clock) -> None:
+        self._forge, self._clock = forge, clock
         self._claims, self._allowance = CommentClaims(board, forge.kind.value, clock), ForgeWriteRateLimit()
         self._shown: dict[int, tuple[str, int]] = {}
         """The last status written here for each issue. Two processes that word it differently must not take turns."""
@@ -44,14 +46,19 @@ class IssueWriter:
         self._sent_at: dict[tuple[int, str], float] = {}
         """When each recent comment was sent. A forge may show it late, also after an error or a timeout."""
         self._deleted: set[str] = set()
-        self._other_authors: set[str] = set()
+        self._refused_edits: dict[int, tuple[ForgeComment, float]] = {}
+        """Each issue's outdated status comment that this account may not edit, and when that was first refused."""
 
     def list_due_writes(self, number: int, facts: IssueFacts) -> list[IssueWrite]:
         """List the writes that are due at the issue ``number``."""
+        writes = list(due.list_due_writes(facts))
+        if not any(isinstance(each, WriteStatusComment) for each in writes):
+            self._refused_edits.pop(number, None)
+        shown = None if due.must_reserve_issue(facts) else self._shown.get(number)
         return [
             each
-            for each in due.list_due_writes(facts)
-            if not (isinstance(each, WriteStatusComment) and _build_status_key(each, facts) == self._shown.get(number))
+            for each in writes
+            if not (isinstance(each, WriteStatusComment) and _build_status_key(each, facts) == shown)
             and not (isinstance(each, DeleteDuplicateComment) and each.comment.id in self._deleted)
         ]
 
@@ -68,13 +75,13 @@ class IssueWriter:
             CommentUnderWay: it is not known yet whether the write is needed.
             ForgeError: the write has failed, or its outcome is unknown.
         """
-        number = view.issue.number
+        number, is_done = view.issue.number, True
         if marker := get_new_comment_marker(write):
             await self._claim_comment(number, facts, marker)
         self._allowance = self._allowance.copy_after_write(self._clock.monotonic())
         match write:
             case WriteStatusComment(text, ForgeComment() as comment):
-                await self._edit_status_comment(view, comment, text)
+                is_done = await self._replace_status(view, facts, comment, text)
             case PostIssueComment(text) | WriteStatusComment(text):
                 assert marker, "a new comment has a marker"
                 await self._post_comment(number, marker, text)
@@ -85,7 +92,8 @@ class IssueWriter:
             case CloseIssue():
                 await self._forge.close_issue(number)
         if isinstance(write, WriteStatusComment):
-            self._shown[number] = _build_status_key(write, facts)
+            if is_done:
+                self._shown[number] = _build_status_key(write, facts)
             self._next_edit_at[number] = self._clock.monotonic() + STATUS_EDIT_INTERVAL_SECONDS
 
     async def _claim_comment(self, number: int, facts: IssueFacts, marker: str) -> None:
@@ -102,23 +110,31 @@ class IssueWriter:
         finally:
             self._sent_at[number, marker] = self._clock.monotonic()
 
-    async def _edit_status_comment(self, view: IssueView, comment: ForgeComment, text: str) -> None:
-        """Replace the text of the status comment.
+    async def _replace_status(self, view: IssueView, facts: IssueFacts, comment: ForgeComment, text: str) -> bool:
+        """Show ``text`` instead of the status ``comment``. Return False if that must be tried again.
 
-        GitLab lets only the author edit a comment. So if a colleague's helper has posted the comment and the edit is
-        forbidden, tell the user once, and leave the comment to that helper.
+        GitLab refuses to edit another account's comment. Its author then gets some time to update it. After that,
+        this account posts a status comment of its own, which it edits from then on.
         """
+        number = view.issue.number
         try:
-            await self._forge.edit_issue_comment(view.issue.number, comment.id, text)
+            await self._forge.edit_issue_comment(number, comment.id, text)
         except TokenLacksPermission:
-            if comment.by == view.user:
+            if comment.by == view.user or not view.user:
                 raise
-            if comment.by not in self._other_authors:
-                self._other_authors.add(comment.by)
-                self._say(
-                    f"only a helper with the token of {to_short_line(comment.by)} can update that user's status "
-                    "comments. If none runs any more, delete them, and new ones are posted"
-                )
+            if not view.issue.is_open or (facts.task and facts.task.removed):  # these never get a new status comment
+                return True
+            if not self._is_abandoned(number, comment):
+                return False
+            await self._claim_comment(number, facts, marker := f"{STATUS} after {view.status_comments[-1].id}")
+            await self._post_comment(number, marker, format_continued_status(text))
+        return True
+
+    def _is_abandoned(self, number: int, comment: ForgeComment) -> bool:
+        now = self._clock.monotonic()
+        if number not in self._refused_edits or self._refused_edits[number][0] != comment:
+            self._refused_edits[number] = comment, now
+        return now >= self._refused_edits[number][1] + ABANDONED_STATUS_SECONDS
 
 
 def _build_status_key(write: WriteStatusComment, facts: IssueFacts) -> tuple[str, int]:

@@ -117,6 +117,18 @@ async def test_the_conversation_of_an_issue(place):
     assert len({each.id for each in (*after.events, *after.comments)}) == 5 + 1 + PAGE_SIZE
 
 
+async def test_only_gitlab_keeps_a_writer_from_editing_anothers_comment(place):
+    forge, number = place.client("grace"), place.open_issue("eve", "Add a license")
+    place.comment("ada", number, "Old")
+    (comment,) = (await forge.read_issue_conversation(number)).comments
+    if isinstance(place, GitLabServer):
+        with pytest.raises(TokenLacksPermission):
+            await forge.edit_issue_comment(number, comment.id, "New")
+    else:
+        await forge.edit_issue_comment(number, comment.id, "New")
+        assert place.comments(number) == [("ada", "New")]
+
+
 async def test_a_comment_shows_that_it_was_edited_and_can_be_deleted(place):
     forge, number = place.client("grace"), place.open_issue("eve", "Add a license")
     for text in ("First", "Second"):

@@ -1,5 +1,7 @@
 """A helper keeps the board and a forge's issues in step, through the real clients and rules, on virtual time."""
 
+from copy import copy
+
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -11,6 +13,7 @@ from cluster.agents.issues.policy.issue_tasks import CLOSED, REOPENED
 from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE
 from cluster.http.whoosh import issues
 from swoosh import limits
+from swoosh.state import MergeQueue, Runners
 from tests.helpers.forge_servers.github import GitHubServer
 from tests.helpers.forge_servers.gitlab import GitLabServer
 from tests.helpers.forge_servers.server import reply_of
@@ -23,6 +26,7 @@ SECRET = "ghp_" + "a1B" * 12
 
 
 both_forges = pytest.mark.parametrize("site", [GitHubServer, GitLabServer], indirect=True)
+at_gitlab = pytest.mark.parametrize("site", [GitLabServer], indirect=True)
 
 
 def messages(site):
@@ -165,6 +169,15 @@ def test_a_deleted_issue_drops_its_task(followed):
     followed.forge.delete_issue(1)
     followed.wait(700)
     assert (followed.task().state, followed.task().note, followed.said) == ("DROPPED", ISSUE_GONE_REASON, [])
+
+
+@both_forges
+def test_an_agent_does_not_work_long_on_a_deleted_issue(followed):
+    followed.claim()
+    followed.wait(60)
+    followed.forge.delete_issue(1)
+    followed.wait(85)
+    assert followed.task().state == "DROPPED"
 
 
 def test_what_a_person_decides_on_the_board_stands(followed):
@@ -536,16 +549,57 @@ def test_an_issue_for_which_the_forge_never_answers_stops_no_other(site):
     assert list(site.tasks) == ["issue-2"] and site.status(2)
 
 
-def test_a_colleagues_status_that_cannot_be_edited_holds_up_no_question(followed):
-    followed.kill()
-    followed.forge.interfere = lambda request: reply_of(403, {}) if request.method == "PATCH" else None
+@at_gitlab
+def test_progress_goes_on_with_one_comment_for_each_account_that_takes_over(followed):
+    def take_over(user):
+        followed.kill()
+        followed.start(user)
+
+    take_over("grace")
+    followed.ask("Which?")
+    followed.wait(15)
+    assert followed.comments("question"), "the refused edit holds up nothing"
+    followed.wait(45)
+    first, second = followed.comments("status")
+    assert "waits for an agent" in first and "waits for an answer" in second
+    take_over("grace")
+    followed.forge.comment("ada", 1, "That one")
+    followed.wait(15)
+    assert "waits for an agent" in followed.comments("status")[1]
+    take_over("ada")
+    followed.claim()
+    followed.wait()
+    assert "works on this" in followed.comments("status")[0]
+    assert [len(followed.comments(each)) for each in ("status", "question", "answer")] == [2, 1, 1]
+    assert not followed.said
+
+
+@at_gitlab
+def test_a_status_that_its_author_keeps_current_gets_no_second_one(followed):
     followed.start("grace")
     followed.claim()
-    followed.wait(15)
-    followed.does("alice", "TASK_REQUEST_MADE", kind="question", text="Which?")
-    followed.wait(15)
-    (said,) = followed.said
-    assert "the token of ada" in said and followed.comments("question") and followed.status()
+    followed.wait(5)
+    followed.does("alice", "TASK_DONE", commit=COMMIT)
+    followed.wait(120)
+    assert "in review" in followed.status()
+
+
+@pytest.mark.parametrize("account", ["ada", "grace"])
+def test_the_runners_of_two_projects_never_take_the_same_issue(site, account):
+    async def slowly(request, send=site.forge.send):
+        await site.sleep(0.5)
+        return await send(request)
+
+    site.forge.send, other = slowly, copy(site)
+    other.solo, other.listeners, other.project = site.solo.fork(), [], "renamed"
+    site.labelled()
+    for each, user in (site, "ada"), (other, account):
+        each.queue = MergeQueue(runners=Runners())
+        each.start(user)
+    site.wait()
+    (owner,) = (each for each in (site, other) if each.tasks)
+    assert f"Project `{owner.project}` · Task" in site.status()
+    assert len(site.comments("taken")) == 1
 
 
 def test_of_two_helpers_that_find_a_comment_missing_only_one_posts_it(site):

@@ -238,11 +238,18 @@ class GitLabServer(ForgeServer):
 
     @route("DELETE", rf"{_ITEM}/notes/(\d+)")
     def delete_note(self, call, kind, number, note):
-        self.delete_comment([self._find(kind, number)], note)
+        self.delete_comment([self._find_with_own_note(call, kind, number, note)], note)
+
+    def _find_with_own_note(self, call, kind, number, note):
+        """The role Developer may edit and delete only its own notes."""
+        item = self._find(kind, number)
+        if any(each.id == int(note) and each.by != call.user for each in item.history):
+            raise Answer(403, {"message": "403 Forbidden"})
+        return item
 
     @route("PUT", rf"{_ITEM}/notes/(\d+)")
     def put_note(self, call, kind, number, note):
-        entry = self.edit_comment([self._find(kind, number)], note, call.body["body"])
+        entry = self.edit_comment([self._find_with_own_note(call, kind, number, note)], note, call.body["body"])
         return _note(entry.id, entry.by, entry.at_ms, entry.text)
 
     @route("GET", f"{_ITEM}/resource_(label|state)_events")

@@ -1,7 +1,8 @@
 """Decides all steps and writes that are due for an issue, be it a task or a brief.
 
 A project's key sees no other project. So the status comment names the project that has taken the issue, and every other
-project leaves the issue alone.
+project leaves the issue alone. A runner posts that comment before it takes the issue, and the older comment wins if two
+do so at once. That happens if a repository has got a second project under a new name.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from cluster.agents.issues.policy import (
     writes,
 )
 from cluster.agents.issues.policy.facts import IssueFacts
+from cluster.agents.issues.policy.issue_view import parse_status_project
 from cluster.agents.issues.policy.steps import IssueStep
 from cluster.agents.issues.policy.writes import IneffectiveComment, IssueWrite
 from cluster.agents.policy.tasks.source_issue import derive_issue_brief_id
@@ -25,6 +27,16 @@ from cluster.agents.policy.tasks.source_issue import derive_issue_brief_id
 
 def find_next_step(facts: IssueFacts) -> IssueStep | None:
     """Return the most urgent step that the cluster has not refused."""
+    return None if must_reserve_issue(facts) else _find_unrefused_step(facts)
+
+
+def must_reserve_issue(facts: IssueFacts) -> bool:
+    """Return whether a runner would take the issue, but no status comment names its project yet."""
+    is_free = facts.view and facts.view.user and not facts.task and facts.view.owner is None
+    return bool(facts.project.has_runners and is_free and _find_unrefused_step(facts))
+
+
+def _find_unrefused_step(facts: IssueFacts) -> IssueStep | None:
     return next((each for each in _list_due_steps(facts) if facts.find_refusal(each) is None), None)
 
 
@@ -49,10 +61,14 @@ def list_due_writes(facts: IssueFacts) -> Iterator[IssueWrite]:
     if owner := _find_other_owner(facts):
         paragraphs = (
             f"**SWOOSH: this issue stays with the project `{owner}`, which took it first.**",
-            "If that project is no longer served, delete its first comment. Then take the label "
+            "If that project is no longer served, delete its status comments. Then take the label "
             f"{writes.escape_as_one_line(view.label)} off, and put it on again.",
         )
         yield from writes.post_once(view, "taken", paragraphs) if view.issue.is_open and view.has_task_label else ()
+        late = (each for each in view.status_comments if parse_status_project(each) == facts.project.name)
+        yield from (writes.DeleteDuplicateComment(each) for each in late if each.by == view.user)
+    elif must_reserve_issue(facts):
+        yield from writes.update_status(view, ("**SWOOSH takes this issue.**", status_comment.format_footer(facts)))
     else:
         due = list(_list_due_steps(facts)) if facts.refusals else []
         decide = brief_comment.decide_brief_writes if facts.is_brief else status_comment.decide_task_writes

@@ -37,6 +37,7 @@ class ProjectFacts:
     name: str
     may_judge: bool
     first_text: str | None = None
+    has_runners: bool = False
     runner_accounts: frozenset[str] = frozenset()
     obstacles: Sequence[NeedForPerson] = ()
     recent_obstacles: frozenset[str] | None = None

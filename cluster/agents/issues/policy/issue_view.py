@@ -27,6 +27,12 @@ STATUS = "status"
 _OWNER_PATTERN = re.compile(r"^<sub>Project `([\w.-]+)`", re.MULTILINE)
 
 
+def parse_status_project(comment: ForgeComment) -> str | None:
+    """Return the project that the footer of a status comment names, if it has one."""
+    found = _OWNER_PATTERN.search(comment.text)
+    return found[1] if found else None
+
+
 @dataclass(frozen=True)
 class IssueView:
     """Holds an issue and its conversation.
@@ -59,10 +65,8 @@ class IssueView:
 
     @property
     def owner(self) -> str | None:
-        """Return the project that has taken the issue, as the status comment names it."""
-        status = self.find_swoosh_comment(STATUS)
-        found = _OWNER_PATTERN.search(status.text) if status else None
-        return found[1] if found else None
+        """Return the project that has taken the issue, which is the first that a status comment names."""
+        return next(filter(None, map(parse_status_project, self.status_comments)), None)
 
     @property
     def is_author_outsider(self) -> bool:
@@ -183,6 +187,11 @@ class IssueView:
         """
         trusted = (each for each in self.conversation.comments if each.by in self.writers or each.by == self.user)
         return [each for each in trusted if parse_comment_marker(each)]
+
+    @property
+    def status_comments(self) -> list[ForgeComment]:
+        """Return the status comments, oldest first. Accounts that may not edit each other's have one each."""
+        return [each for each in self.swoosh_comments if parse_comment_marker(each) == STATUS]
 
     def find_swoosh_comment(self, marker: str) -> ForgeComment | None:
         """Return SWOOSH's comment with the hidden ``marker``, or None.

@@ -74,10 +74,18 @@ def post_once(view: IssueView, marker: str, paragraphs: Iterable[str]) -> Iterat
 
 
 def update_status(view: IssueView, paragraphs: Iterable[str]) -> Iterator[WriteStatusComment]:
-    """Yield the write of the status comment, unless it has these paragraphs."""
-    shown, text = view.find_swoosh_comment(STATUS), add_comment_marker(STATUS, "\n\n".join(paragraphs))
+    """Yield the write of this account's status comment, or else of the first one, unless it has these paragraphs."""
+    first, text = view.find_swoosh_comment(STATUS), add_comment_marker(STATUS, "\n\n".join(paragraphs))
+    shown = next((each for each in view.status_comments if each.by == view.user), first)
+    if shown is not first:
+        text = format_continued_status(text)
     if shown is None or shown.text.split() != text.split():  # forges change line ends
         yield WriteStatusComment(text, shown)
+
+
+def format_continued_status(text: str) -> str:
+    """Return the text of a status comment that stands below that of another account."""
+    return f"{text}\n\nThis continues the status comment of another account. The one that changed last is current."
 
 
 def post_reply(view: IssueView, found: IneffectiveComment) -> Iterator[PostIssueComment]:
