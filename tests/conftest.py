@@ -25,7 +25,7 @@ from hypothesis import given, settings, strategies
 from chaos.scratch_user import become_scratch_user
 from cluster.agents.git.command import GitError
 from cluster.agents.git.version import require_supported_git
-from cluster.cli.known_clusters import DEFAULT_ENDPOINT
+from cluster.cli.common.known_clusters import DEFAULT_ENDPOINT
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.process_scanner import PROCESS_SCANNER
 

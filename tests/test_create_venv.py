@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
 
 pytestmark = pytest.mark.slow
 

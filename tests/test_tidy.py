@@ -13,7 +13,7 @@ from functools import cache
 
 import pytest
 
-from tests.helpers.source_tree import Source, committed, nodes, product, sources
+from tests.helpers.common.source_tree import Source, committed, nodes, product, sources
 
 pytestmark = pytest.mark.slow
 
@@ -212,8 +212,8 @@ PLACES = (
             "swoosh/client/proxies.py",
             "cluster/config/reader.py",
             "cluster/config/process.py",
-            "cluster/cli/known_clusters.py",
-            "cluster/cli/acting.py",
+            "cluster/cli/common/known_clusters.py",
+            "cluster/cli/agents/acting.py",
             "cluster/agents/",
             CHAOS,
             SAMPLE_AGENT,

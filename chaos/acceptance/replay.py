@@ -9,7 +9,7 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from cluster.chaos.programs import ExpectationFailed
-from cluster.cli.verify import open_store_at
+from cluster.cli.projects.verify import open_store_at
 from cluster.config import packaged_chart
 from cluster.integrity.stored import open_store_for_check, read_first_log_index, read_log
 from cluster.integrity.verify import verify_by_replay

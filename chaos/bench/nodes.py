@@ -19,7 +19,7 @@ from chaos.live import LiveCluster, usage
 from chaos.live.host import Host
 from cluster import config
 from cluster.chaos.programs import LOOPBACK
-from cluster.cli.queries import iter_project_rows
+from cluster.cli.common.queries import iter_project_rows
 from cluster.runtime.children import PACKAGE_ROOT
 from cluster.security.certificates import create_self_signed_certificate, generate_private_key_pem
 from cluster.security.secret_files import write_private_file

@@ -20,8 +20,8 @@ from cluster.chaos.faults import InjectedFault
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, Plan, StoreFileKind
 from cluster.chaos.programs import UnsupportedOnMachine
-from cluster.cli.health_survey import ClusterHealth, fetch_health_of_endpoints, fetch_member_reports
-from cluster.cli.inspect import STATUS_TIMEOUT_SECONDS
+from cluster.cli.operations.health_survey import ClusterHealth, fetch_health_of_endpoints, fetch_member_reports
+from cluster.cli.operations.inspect import STATUS_TIMEOUT_SECONDS
 from cluster.runtime.exits import ExitCode
 
 HEAD = """# Faults

@@ -24,7 +24,7 @@ from chaos.live.generator import fill, name_of
 from chaos.live.sizes import resident_bytes, size_of
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import ExpectationFailed, run_swoosh_checked
-from cluster.cli import snapshot
+from cluster.cli.operations import snapshot
 from cluster.storage.history import History
 from swoosh.client import Client
 from swoosh.client.answers import Accepted

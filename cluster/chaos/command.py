@@ -39,13 +39,13 @@ from cluster.chaos.plan import FaultKind, FaultTarget, InvalidChaosPlan, Plan, b
 from cluster.chaos.programs import ExpectationFailed
 from cluster.chaos.result import ChaosResult, RunVerdict
 from cluster.chaos.throwaway import start_throwaway_cluster
-from cluster.cli import known_clusters
-from cluster.cli.connection import parse_endpoint
-from cluster.cli.expected_cluster import ExpectedCluster
-from cluster.cli.messages import exit_with_error, print_message
-from cluster.cli.options import EXISTING_FILE, EXISTING_FOLDER, read_user_file
-from cluster.cli.output import output_option, print_json
-from cluster.cli.questions import is_user_present
+from cluster.cli.common import known_clusters
+from cluster.cli.common.connection import parse_endpoint
+from cluster.cli.common.expected_cluster import ExpectedCluster
+from cluster.cli.common.messages import exit_with_error, print_message
+from cluster.cli.common.options import EXISTING_FILE, EXISTING_FOLDER, read_user_file
+from cluster.cli.common.output import output_option, print_json
+from cluster.cli.common.questions import is_user_present
 from cluster.config import Misconfigured
 from cluster.directory.opening import open_platform_directory
 from cluster.directory.platform_directory import PlatformDirectory

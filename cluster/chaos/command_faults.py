@@ -21,7 +21,7 @@ from cluster.chaos.faults import READY_TIMEOUT_SECONDS, FaultInjector, InjectedF
 from cluster.chaos.leftovers import ChaosLeftoversFile, NodeShellCommand
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import FaultKind, FaultStep
-from cluster.cli.node_survey import SURVEY_INTERVAL_SECONDS
+from cluster.cli.operations.node_survey import SURVEY_INTERVAL_SECONDS
 from cluster.runtime.children import ChildProcess, StopMethod
 from cluster.runtime.together import cancel_and_wait
 from swoosh import text

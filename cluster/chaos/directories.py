@@ -8,9 +8,9 @@ from cluster.chaos.command_faults import FaultCommands
 from cluster.chaos.faults import RunAborted
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import FaultKind
-from cluster.cli.health_survey import ClusterHealthSurvey, fetch_health_through_endpoint
-from cluster.cli.messages import print_message
-from cluster.cli.node_survey import SURVEY_TIMEOUT_SECONDS
+from cluster.cli.common.messages import print_message
+from cluster.cli.operations.health_survey import ClusterHealthSurvey, fetch_health_through_endpoint
+from cluster.cli.operations.node_survey import SURVEY_TIMEOUT_SECONDS
 from cluster.directory.platform_directory import PlatformDirectory
 from cluster.directory.platforms.platform import FAULT_SCRIPT, GENERATED_FOLDER
 from cluster.runtime.children import ChildProcess, StdioTarget

@@ -9,8 +9,8 @@ from typing import Any, TypeVar, overload
 from urllib.parse import urlsplit
 
 from cluster.chaos.programs import ExpectationFailed
-from cluster.cli.health_survey import ClusterHealthSurvey, HealthReport
-from cluster.cli.node_survey import (
+from cluster.cli.operations.health_survey import ClusterHealthSurvey, HealthReport
+from cluster.cli.operations.node_survey import (
     SURVEY_INTERVAL_SECONDS,
     SURVEY_TIMEOUT_SECONDS,
     fetch_health_of_cluster_nodes,

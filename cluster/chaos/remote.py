@@ -11,7 +11,7 @@ from cluster.chaos.command_faults import run_undo_commands
 from cluster.chaos.faults import RunAborted
 from cluster.chaos.leftovers import ChaosLeftoversFile
 from cluster.chaos.nodes import ObservedCluster
-from cluster.cli.health_survey import ClusterHealthSurvey, fetch_health_of_endpoints
+from cluster.cli.operations.health_survey import ClusterHealthSurvey, fetch_health_of_endpoints
 from swoosh.client import Accepted, Client, ClientError, Key, Policy
 from swoosh.client.tokens import (
     ReadCredential,

@@ -21,7 +21,7 @@ from cluster.chaos.checker.history import Attempt, ProposalResponseKind, Read
 from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import Plan
-from cluster.cli.member_transport import direct_to_node
+from cluster.cli.common.member_transport import direct_to_node
 from swoosh.client import Accepted, Client, ClientError, Key, Outcome, Policy, Refused, Unknown
 from swoosh.client.transport import HttpTransport
 from swoosh.outcome import Code

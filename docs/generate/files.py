@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from cluster.cli.graphviz import GraphvizError, convert_dot_to_svg
+from cluster.cli.develop.graphviz import GraphvizError, convert_dot_to_svg
 from cluster.config import packaged_chart
 from docs.generate.commands import render_commands_page
 from docs.generate.configuration import render_configuration_page

@@ -15,12 +15,12 @@ from cluster.agents.local.membership import ClusterJoinOptions, LocalClusterOpti
 from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.names import try_lock_file
 from cluster.agents.page.address import load_or_create_token
-from cluster.cli.local_cluster import LocalServer
+from cluster.cli.common.local_cluster import LocalServer
 from cluster.runtime.clock import ManualClock
 from swoosh.client import Key, Policy, Unavailable
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.gits import Repository
-from tests.helpers.terminal import listening, typed
+from tests.helpers.common.gits import Repository
+from tests.helpers.node.terminal import listening, typed
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 
 ELSEWHERE = ClusterMembershipFile(("http://127.0.0.1:9",), "atlas")
 

@@ -16,11 +16,11 @@ from cluster.agents.runner.start import run_agents
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Board, Key, Unavailable
 from swoosh.read_tokens import create_read_token
-from tests.helpers.desk import Desk
-from tests.helpers.full_disk import synced
-from tests.helpers.gits import Repository
-from tests.helpers.terminal import listening
-from tests.helpers.worker_world import PROJECT, World, sdk
+from tests.helpers.agents.worker_world import PROJECT, World, sdk
+from tests.helpers.common.gits import Repository
+from tests.helpers.node.terminal import listening
+from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.standins.full_disk import synced
 
 
 async def test_a_worktree_finds_the_cluster_of_its_repository(tmp_path: Path) -> None:

@@ -5,8 +5,8 @@ import pytest
 from cluster.agents.git.branches import format_kept_branch_name, format_task_branch_name
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.state import Delivery, TaskRules
-from tests.helpers.merging import sure
-from tests.helpers.virtual_team import on_virtual_time, story
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.virtual_team import on_virtual_time, story
 
 BRANCH = format_task_branch_name("parser")
 STRICTER = TaskRules("main", check="make test lint")

@@ -4,9 +4,9 @@ from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from swoosh.state import Delivery
-from tests.helpers.forge_servers.server import reply_of
-from tests.helpers.merging import sure
-from tests.helpers.virtual_team import on_virtual_time, story
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.virtual_team import on_virtual_time, story
+from tests.helpers.standins.forge_servers.server import reply_of
 
 
 async def break_main(team):

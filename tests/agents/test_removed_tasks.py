@@ -23,9 +23,9 @@ from swoosh.client.task_index import IndexedTasks
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.removed_tasks import strip_task_after_retention
 from swoosh.state import BoardTask, Dependency, Goal, MergeQueue, ProjectUsage, PullRequest, TaskRules
-from tests.helpers.issue_site import COMMIT, MERGE, followed, site
-from tests.helpers.plan_sync import DONE, desk, empty, item, plan_of
-from tests.helpers.removal import remove_finished
+from tests.helpers.agents.issue_project import COMMIT, MERGE, followed, site
+from tests.helpers.agents.plan_sync import DONE, desk, empty, item, plan_of
+from tests.helpers.core.removal import remove_finished
 
 __all__ = ["desk", "empty", "followed", "site"]
 

@@ -13,10 +13,10 @@ from cluster.agents.revert.request import revert_task
 from cluster.agents.take.outstanding import read_work_missing_from_user_branch
 from cluster.agents.take.taker import TakeOptions
 from cluster.agents.target_branch.reset import TargetResetter
-from tests.helpers.forge_team import LINES, plan, subjects, team
-from tests.helpers.merging import sure
-from tests.helpers.removal import remove_finished
-from tests.helpers.rewriting import has_receipt, story
+from tests.helpers.agents.forge_team import LINES, plan, subjects, team
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.rewriting import has_receipt, story
+from tests.helpers.core.removal import remove_finished
 
 pytestmark = pytest.mark.system
 

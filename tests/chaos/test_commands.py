@@ -13,8 +13,8 @@ from cluster.chaos.leftovers import ChaosLeftoversFile, NodeShellCommand, find_c
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, InvalidChaosPlan, read_chaos_plan
 from cluster.chaos.remote import build_cluster_from_surveys
-from cluster.cli.health_survey import ClusterHealthSurvey
-from tests.helpers.terminal import swoosh
+from cluster.cli.operations.health_survey import ClusterHealthSurvey
+from tests.helpers.node.terminal import swoosh
 
 URLS = {"a; touch injected": "http://a.example:1", "b": "http://b.example:1", "c": "http://c.example:1"}
 EXAMPLES = sorted((Path(__file__).parents[2] / "deploy" / "chaos").glob("*.toml"))

@@ -11,8 +11,8 @@ import pytest
 from click.testing import Result
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.terminal import listening, typed
+from tests.helpers.node.terminal import listening, typed
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 
 
 class Operator:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.conftest import Operator
-from tests.helpers.terminal import swoosh
+from tests.helpers.node.terminal import swoosh
 
 NOWHERE = "http://127.0.0.1:1"
 CHECKS = {

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from tests.cli.conftest import Operator, key_file
-from tests.helpers.desk import KEYS
-from tests.helpers.terminal import typed
+from tests.helpers.node.terminal import typed
+from tests.helpers.node.unreplicated_node import KEYS
 
 CREATE = ("PROJECT_CREATED", "--project", "atlas", "--inputs", '{"brief": "b"}')
 PAUSE = ("CONTROL_PAUSED", "--project", "atlas", "--inputs", '{"reason": "r"}')

@@ -8,7 +8,7 @@ import pytest
 
 from cluster.security.secret_files import write_private_file
 from swoosh.client import Key
-from tests.helpers.terminal import swoosh
+from tests.helpers.node.terminal import swoosh
 
 REFUSED: list[tuple[str, int, str]] = [
     ("shim --listen 8090", 2, "expected HOST:PORT"),

@@ -10,8 +10,9 @@ import click
 import pytest
 import trustme
 
-from cluster.cli import main, output
-from tests.helpers.terminal import swoosh
+from cluster.cli import main
+from cluster.cli.common import output
+from tests.helpers.node.terminal import swoosh
 
 HEAVY = {
     *("aiohttp", "markdown_it", "mcp", "nats", "prometheus_client", "psutil", "pysyncobj", "rich.progress"),
@@ -65,7 +66,7 @@ async def test_json_output_does_not_load_rich(url, tmp_path):
 def test_a_node_starts_without_rich_and_still_verifies_certificates(tmp_path):
     trustme.CA().cert_pem.write_to_path(tmp_path / "ca.pem")
     program = """if True:
-        import cluster.cli.serve, aiohttp.connector as it, sys
+        import cluster.cli.operations.serve, aiohttp.connector as it, sys
         assert "rich" not in sys.modules
         assert len(it._SSL_CONTEXT_VERIFIED.get_ca_certs()) == 1 and not it._SSL_CONTEXT_UNVERIFIED.get_ca_certs()
         import rich
@@ -83,7 +84,9 @@ def test_importing_swoosh_still_loads_its_modules_and_registers_the_guards():
 def test_the_list_of_commands_loads_none_of_them(tmp_path):
     printed, modules = started(tmp_path, "--help-all")
     assert "doctor" in printed
-    assert "cluster.cli.messages" not in modules, "give the command's function a docstring, and name it as the command"
+    assert "cluster.cli.common.messages" not in modules, (
+        "give the command's function a docstring, and name it as the command"
+    )
 
 
 @pytest.mark.slow
@@ -117,8 +120,8 @@ def test_without_a_node_completion_is_silent_and_asks_nobody(monkeypatch):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
     # Another test may take the port.
-    monkeypatch.setattr("cluster.cli.connection.is_closed_local_port", lambda each: each == url)
-    monkeypatch.setattr("cluster.cli.connection.Client", None)
+    monkeypatch.setattr("cluster.cli.common.connection.is_closed_local_port", lambda each: each == url)
+    monkeypatch.setattr("cluster.cli.common.connection.Client", None)
     done = swoosh(prog_name="swoosh", env=completing("swoosh", "task", "show", "--endpoint", url, "p"))
     assert (done.exit_code, done.output.strip()) == (0, "")
 

@@ -5,8 +5,8 @@ import pytest
 from swoosh.client import Accepted, Board, Client, Ending, Key, Report
 from swoosh.hashing import digest
 from swoosh.state import AnsweredQuestion, AttemptCause, AttemptOutcome, AttemptRole, TaskRules, Usage, Wait
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.terminal import listening
+from tests.helpers.node.terminal import listening
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 
 WORK = "1" * 40
 REPORT = Report(1, "2" * 40, 3, usage=Usage(1_200, 0), transcript=digest("test", "transcript"))

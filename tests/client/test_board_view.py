@@ -19,9 +19,9 @@ from swoosh.client.task_index import TaskGroup, find_changed_tasks, get_task_ind
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.outcome import Accepted
 from swoosh.state import BoardTask, MergeQueue, TaskState
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.terminal import listening
-from tests.helpers.worker_world import PROJECT, World, sdk
+from tests.helpers.agents.worker_world import PROJECT, World, sdk
+from tests.helpers.node.terminal import listening
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 
 WORK = "1" * 40
 

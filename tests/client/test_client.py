@@ -29,7 +29,7 @@ from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost
 from swoosh.errors import Malformed
 from swoosh.hlc import HLC
 from swoosh.proposal import inputs_hash
-from tests.helpers.script import (
+from tests.helpers.standins.scripted_transport import (
     CLUSTER_ID,
     HEAD,
     HLC_LAST,

@@ -14,7 +14,7 @@ from cluster.agents.forges.transport import ForgeRequest, send_forge_request
 from cluster.agents.git.command import Git
 from cluster.agents.git.remote import GitRemoteUnavailable, SharedRemote
 from cluster.agents.notifications.apprise_process import send_with_apprise
-from cluster.cli.health_survey import fetch_health_of_endpoints
+from cluster.cli.operations.health_survey import fetch_health_of_endpoints
 from cluster.http.connections import serve_app_on_port
 from cluster.network.outbound import OutboundCall, OutboundHttpTransport
 from cluster.runtime.clock import SystemClock
@@ -23,7 +23,7 @@ from cluster.telemetry import traces
 from cluster.worker.repository import GitRepositoryReader
 from swoosh.client import dns
 from swoosh.client.transport import HttpTransport, RequestNotSent
-from tests.helpers.name_server import NO_SUCH_NAME, serve_names
+from tests.helpers.standins.name_server import NO_SUCH_NAME, serve_names
 
 
 @asynccontextmanager

@@ -9,8 +9,17 @@ from aiohttp import web
 from swoosh.client import Accepted, Client, Refused, Unavailable, endpoints
 from swoosh.client import transport as http
 from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost
-from tests.helpers.script import CLUSTER_ID, KEY, LeapClock, Script, accepted, refused, reply, unavailable
-from tests.helpers.web import served
+from tests.helpers.common.web import served
+from tests.helpers.standins.scripted_transport import (
+    CLUSTER_ID,
+    KEY,
+    LeapClock,
+    Script,
+    accepted,
+    refused,
+    reply,
+    unavailable,
+)
 
 URLS = ["http://a", "http://b", "http://c"]
 

@@ -7,7 +7,7 @@ import pytest
 from swoosh.client import Accepted, Event, FactAccepted, Invalid, Refused, Rejected, Unavailable, Unknown
 from swoosh.client.shim import OutcomeUnknown
 from swoosh.outcome import Code
-from tests.helpers.board_council import story_with
+from tests.helpers.core.board_council import story_with
 
 
 @pytest.mark.parametrize(

@@ -14,10 +14,10 @@ from cluster.runtime.clock import SystemClock
 from cluster.security.permissions import Permission
 from swoosh.client import Client, Invalid, Policy, Unavailable, pins
 from swoosh.client.transport import HttpTransport, ProxyUpstream, RequestNotSent
-from tests.helpers.caller_tls import Authority, certificate_of, pin_of
-from tests.helpers.desk import Desk
+from tests.helpers.common.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.needs import needs
-from tests.helpers.terminal import port_of
+from tests.helpers.node.terminal import port_of
+from tests.helpers.node.unreplicated_node import Desk
 
 ANOTHER = pins.compute_key_pin(b"another")
 

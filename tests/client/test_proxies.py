@@ -7,16 +7,16 @@ from contextlib import aclosing, asynccontextmanager, closing, suppress
 import pytest
 from aiohttp import web
 
-from cluster.cli.health_survey import fetch_health_of_endpoints
+from cluster.cli.operations.health_survey import fetch_health_of_endpoints
 from cluster.network.outbound import OutboundCall, OutboundHttpTransport
 from swoosh.client import Client, Policy, Unavailable, pins
 from swoosh.client.proxies import find_cluster_proxy, is_proxy_exception
 from swoosh.client.transport import HttpTransport, ProxyUpstream
-from tests.helpers.caller_tls import Authority, certificate_of, pin_of
-from tests.helpers.desk import Desk
-from tests.helpers.name_server import NO_SUCH_NAME, serve_names
-from tests.helpers.terminal import port_of
-from tests.helpers.web import served
+from tests.helpers.common.caller_tls import Authority, certificate_of, pin_of
+from tests.helpers.common.web import served
+from tests.helpers.node.terminal import port_of
+from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.standins.name_server import NO_SUCH_NAME, serve_names
 
 ONCE = Policy(pause_min=99, pause_max=99)
 

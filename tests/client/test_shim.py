@@ -25,8 +25,16 @@ from swoosh.client.retry import Policy
 from swoosh.client.shim import WINDOW_CACHE_SECONDS, OutcomeUnknown, Shim
 from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost
 from swoosh.hlc import HLC
-from tests.helpers.script import HLC_LAST, LeapClock, Network, accepted, refused, reply, unavailable
-from tests.helpers.web import served
+from tests.helpers.common.web import served
+from tests.helpers.standins.scripted_transport import (
+    HLC_LAST,
+    LeapClock,
+    Network,
+    accepted,
+    refused,
+    reply,
+    unavailable,
+)
 
 CLAIM = "/api/v1/councils/atlas/claims"
 PROPOSAL = {"current_state_hash": "genesis", "transition": "T", "inputs_hash": "a" * 64, "signer": "s"}

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from swoosh.client import Accepted, Refused
 from swoosh.client.transport import HttpReply
-from tests.helpers.script import Asked, Network, Script, accepted, client, refused
+from tests.helpers.standins.scripted_transport import Asked, Network, Script, accepted, client, refused
 
 pytestmark = pytest.mark.slow
 

@@ -13,7 +13,7 @@ import pytest
 from swoosh.client import Accepted, Client, Draft, FactAccepted, Refused
 from swoosh.client.transport import HttpReply
 from swoosh.hlc import HLC, parse_timestamp
-from tests.helpers.script import Asked, LeapClock, Script, accepted, client, refused, reply
+from tests.helpers.standins.scripted_transport import Asked, LeapClock, Script, accepted, client, refused, reply
 
 SKEW_MS, FRESH_MS = 500, 30_000
 NOW_MS = parse_timestamp("2026-03-04T05:06:07.890Z")

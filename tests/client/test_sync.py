@@ -17,7 +17,7 @@ import pytest
 from swoosh.client import Client, ClientError, Invalid, Key, Policy, Rejected, SyncClient, Unavailable
 from swoosh.client.transport import HttpReply, StreamRefused
 from swoosh.proposal import DEFAULT_PROJECT
-from tests.helpers.script import KEY, Script, accepted, client, reply
+from tests.helpers.standins.scripted_transport import KEY, Script, accepted, client, reply
 
 
 class Node(BaseHTTPRequestHandler):

@@ -10,9 +10,9 @@ from cluster.runtime.clock import ManualClock
 from swoosh.client import Client, Policy, Rejected, Unavailable
 from swoosh.client.transport import HttpReply, HttpTransport, StreamRefused, SystemClientClock
 from swoosh.read_tokens import TOKEN_SECONDS, parse_key_token
-from tests.helpers.invited import ADMIN
-from tests.helpers.terminal import listening
-from tests.helpers.two_teams import OTHER, OWN, TwoTeams
+from tests.helpers.node.invited import ADMIN
+from tests.helpers.node.terminal import listening
+from tests.helpers.node.two_teams import OTHER, OWN, TwoTeams
 
 
 class Recorder(HttpTransport):

@@ -15,8 +15,8 @@ from cluster.security import certificates
 from cluster.security.tls import PeerName, load_certificate_and_key
 from swoosh.client import Accepted, Client, Refused
 from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost, translate_aiohttp_errors
-from tests.helpers.script import CLUSTER_ID, KEY, accepted
-from tests.helpers.web import served
+from tests.helpers.common.web import served
+from tests.helpers.standins.scripted_transport import CLUSTER_ID, KEY, accepted
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ from cluster.agents.policy.rules import APPROVALS_LOWERED_REASON
 from swoosh.approvals import Approvals
 from swoosh.principal import format_principal
 from swoosh.state import BoardTask, Identity, TaskRules, Verdict
-from tests.helpers.board_council import SEATS, commit_of, story_with
+from tests.helpers.core.board_council import SEATS, commit_of, story_with
 
 ADA = format_principal(bytes(32))
 

@@ -10,8 +10,8 @@ from swoosh.outcome import Accepted, Code
 from swoosh.regions.board.attempts import REASON_CHARS_KEPT
 from swoosh.regions.board.dependencies import is_or_depends_on_task
 from swoosh.regions.board.returns import FREE_LOST_LEASES_MAX
-from tests.helpers.charts import released_chart
-from tests.helpers.story import Story
+from tests.helpers.core.charts import released_chart
+from tests.helpers.core.solo_board import Story
 
 WORK = "1" * 40
 

@@ -1,7 +1,7 @@
 """The status of a project whose council works on the board says what it waits for, and what to type."""
 
 from swoosh.wait_reasons import ResponsibleParty
-from tests.helpers.board_council import BoardCouncilStory, story_with
+from tests.helpers.core.board_council import BoardCouncilStory, story_with
 
 SEAT_COMMAND = "swoosh agent --role {} --agent NAME --project atlas"
 

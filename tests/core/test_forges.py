@@ -5,7 +5,7 @@ import pytest
 from chaos.workload.solo import the_chart
 from swoosh import limits
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
-from tests.helpers.story import Story
+from tests.helpers.core.solo_board import Story
 
 FIRST, SECOND, MERGED = (digit * 40 for digit in "123")
 

@@ -4,8 +4,8 @@ import pytest
 
 from swoosh import limits
 from swoosh.outcome import Accepted
-from tests.helpers.charts import released_chart
-from tests.helpers.story import Story
+from tests.helpers.core.charts import released_chart
+from tests.helpers.core.solo_board import Story
 
 
 @pytest.mark.parametrize("result", [{"evidence": "ucxl://it"}, {"commit": "1" * 40}])

@@ -4,7 +4,7 @@ import pytest
 
 from chaos.workload.solo import the_chart
 from swoosh import limits
-from tests.helpers.story import Story
+from tests.helpers.core.solo_board import Story
 
 
 @pytest.fixture

@@ -12,8 +12,8 @@ from swoosh import canonical, diff, invariants, limits, state, statements
 from swoosh.errors import InvariantBroken
 from swoosh.hashing import compute_hex_digest, digest, hash_collection_entries
 from swoosh.outcome import Accepted, Code
-from tests.helpers.charts import released_chart
-from tests.helpers.story import Story
+from tests.helpers.core.charts import released_chart
+from tests.helpers.core.solo_board import Story
 
 WORK, TREE, TIP, BASE = (digit * 40 for digit in "1234")
 SIGNATURE = "ab" * 64

@@ -9,8 +9,8 @@ from swoosh import limits
 from swoosh.outcome import Accepted
 from swoosh.regions.board.dependencies import find_tasks_blocked_by_cycles
 from swoosh.regions.retired import board_until_4
-from tests.helpers.charts import released_chart
-from tests.helpers.story import Story
+from tests.helpers.core.charts import released_chart
+from tests.helpers.core.solo_board import Story
 
 NAMES = st.sampled_from("abcdefg")
 

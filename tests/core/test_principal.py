@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swoosh import principal
-from tests.helpers.spellings import ALPHABET, peer_id, spellings
+from tests.helpers.core.spellings import ALPHABET, peer_id, spellings
 
 KEYS = st.binary(min_size=32, max_size=32)
 FORMS = ("canonical", "hex", "base64url", "peer_id")

@@ -10,7 +10,7 @@ from chaos.workload.solo import Solo, the_chart
 from swoosh.outcome import Accepted
 from swoosh.project_status import ResponsibleParty, compute_project_status
 from swoosh.wait_reasons import ProjectCondition
-from tests.helpers.charts import released_chart
+from tests.helpers.core.charts import released_chart
 
 
 def status(solo):

@@ -28,7 +28,7 @@ from swoosh.entry import (
 from swoosh.errors import CorruptDataError
 from swoosh.hashing import HASH_PREFIX, compute_hex_digest, digest
 from swoosh.outcome import Accepted
-from tests.helpers.walk import At, walk
+from tests.helpers.core.walk import At, walk
 
 SENT = st.binary(max_size=40)
 WHO = st.text(max_size=10)

@@ -5,7 +5,7 @@ import pytest
 from chaos.workload.solo import the_chart
 from swoosh.outcome import Code
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
-from tests.helpers.story import Story
+from tests.helpers.core.solo_board import Story
 
 WORK = "1" * 40
 

@@ -10,7 +10,7 @@ from swoosh.obstacles import find_end_of_runner_service, list_obstacles, list_st
 from swoosh.outcome import Accepted
 from swoosh.project_status import compute_project_status
 from swoosh.state import ProjectUsage
-from tests.helpers.story import Story
+from tests.helpers.core.solo_board import Story
 
 TOKEN = {"code": "forge", "text": "the token is refused", "command": "swoosh doctor /srv/atlas"}
 

@@ -15,7 +15,7 @@ import pytest
 
 from chaos.workload.solo import the_chart
 from swoosh.outcome import CLOSED_GATE_REASONS, Accepted, Code, ItemOutcome, Refused
-from tests.helpers.scenario import Scenario, blocks, rewritten
+from tests.helpers.core.scenario import Scenario, blocks, rewritten
 
 FOLDER = Path(__file__).parent.parent / "scenarios"
 STORIES = sorted(FOLDER.glob("*.txt"))

@@ -6,7 +6,7 @@ from chaos.workload.solo import Solo
 from cluster.config import packaged_chart
 from swoosh.outcome import Accepted
 from swoosh.settings import tidal_schedule
-from tests.helpers.charts import released_chart
+from tests.helpers.core.charts import released_chart
 
 NEW = [
     {"name": "council_review", "value": "optional"},

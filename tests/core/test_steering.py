@@ -8,7 +8,7 @@ from chaos.workload.solo import the_chart
 from swoosh import budgets, limits
 from swoosh.outcome import Accepted, Code
 from swoosh.state import Usage, UsageTotal
-from tests.helpers.story import Story
+from tests.helpers.core.solo_board import Story
 
 WORK, NAMES = "1" * 40, ("a", "b", "c")
 

@@ -13,8 +13,8 @@ from swoosh.outcome import Accepted, Code, Refused
 from swoosh.principal import WHOOSH_CALLER_PREFIX
 from swoosh.regions.board.removal import iter_removable_tasks
 from swoosh.state import BoardTask, Goal, PlanOrigin
-from tests.helpers.removal import expire, remove_finished
-from tests.helpers.story import Story
+from tests.helpers.core.removal import expire, remove_finished
+from tests.helpers.core.solo_board import Story
 
 WORK, MERGE, OTHER = (digit * 40 for digit in "123")
 TEXT = "PLANTED"

@@ -7,7 +7,7 @@ from typing import Any
 import click
 import pytest
 
-from cluster.cli.options import read_json_object
+from cluster.cli.common.options import read_json_object
 from swoosh import text
 
 BRIEF = "Überblick\r\nzwei\n"

@@ -3,7 +3,7 @@
 import trustme
 import yaml
 
-from tests.helpers.terminal import swoosh
+from tests.helpers.node.terminal import swoosh
 
 
 def succeed(*words):

@@ -27,9 +27,9 @@ from swoosh import entry as log_entry
 from swoosh.entry import LogEntry
 from swoosh.hashing import digest
 from swoosh.machine import ProjectHeadHashes
-from tests.helpers.group import Group, NodeHost, accepted
+from tests.helpers.common.secrets import nothing_redacted
 from tests.helpers.needs import needs
-from tests.helpers.secrets import nothing_redacted
+from tests.helpers.raft.group import Group, NodeHost, accepted
 
 ALERTS = Path(__file__).resolve().parents[2] / "deploy" / "prometheus" / "alerts.yml"
 

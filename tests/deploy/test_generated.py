@@ -28,7 +28,7 @@ from cluster.directory.platforms.wheel import pack_wheel, render_constraints
 from cluster.runtime.clock import SystemClock
 from tests.deploy.directories import add_tls, edit, make_directory, prepare, read_yaml
 from tests.helpers.needs import needs, needs_linux
-from tests.helpers.terminal import run_command, swoosh
+from tests.helpers.node.terminal import run_command, swoosh
 
 MACHINES = {"compose": (), "swarm": ("a", "b", "c"), "systemd": ("a.example", "b.example", "c.example")}
 

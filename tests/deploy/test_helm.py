@@ -13,7 +13,7 @@ from chaos.scratch_user import TEST_TOOLS
 from cluster import config
 from cluster.cli import main
 from cluster.directory.platforms.kubernetes import PLATFORM
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
 
 HELM = shutil.which("helm") or shutil.which(TEST_TOOLS / "helm/bin/helm")
 pytestmark = [pytest.mark.system, pytest.mark.skipif(not HELM, reason="helm is not installed (`make test-tools`)")]

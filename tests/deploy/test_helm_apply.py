@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
 
 PODS = ["swoosh-1", "swoosh-2", "swoosh-3"]
 # A pod is ready unless a file has its name. A broken one recovers when it is deleted, and a recovering one during any

@@ -20,7 +20,8 @@ import yaml
 from click.testing import CliRunner
 
 from cluster import config
-from cluster.cli import main, serve
+from cluster.cli import main
+from cluster.cli.operations import serve
 from cluster.integrity import store_files
 from tests.helpers.needs import needs
 

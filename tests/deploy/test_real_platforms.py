@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from chaos.scratch_user import TEST_TOOLS
+from tests.helpers.common.source_tree import ROOT
 from tests.helpers.needs import needs
-from tests.helpers.source_tree import ROOT
 
 pytestmark = [
     pytest.mark.extended,

@@ -14,7 +14,7 @@ import yaml
 from chaos.live.outside import DEPLOY
 from cluster import config
 from tests.helpers.needs import needs, needs_linux
-from tests.helpers.terminal import swoosh
+from tests.helpers.node.terminal import swoosh
 
 pytestmark = needs("docker")
 

@@ -12,8 +12,8 @@ from cluster.integrity.restore import load_from_store
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Key
-from tests.helpers.gits import Repository
-from tests.helpers.terminal import run_command
+from tests.helpers.common.gits import Repository
+from tests.helpers.node.terminal import run_command
 
 pytestmark = pytest.mark.slow
 

@@ -22,8 +22,8 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security.secret_files import SecretError, SecretFileDecryptor
 from swoosh.client import Key
-from tests.helpers.caller_tls import Authority, pin_of
-from tests.helpers.terminal import run_command, swoosh
+from tests.helpers.common.caller_tls import Authority, pin_of
+from tests.helpers.node.terminal import run_command, swoosh
 
 
 @pytest.fixture(scope="module")

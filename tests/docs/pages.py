@@ -4,7 +4,7 @@ import re
 from itertools import pairwise
 from pathlib import Path
 
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
 
 DOCS = ROOT / "docs"
 FENCED = re.compile(r"^( *)```(\w*)\n(.*?)^\1```", re.MULTILINE | re.DOTALL)

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from tests.docs.pages import blocks
-from tests.helpers.source_tree import ROOT
-from tests.helpers.terminal import swoosh
+from tests.helpers.common.source_tree import ROOT
+from tests.helpers.node.terminal import swoosh
 
 PAGE = (ROOT / "docs/architecture.md").read_text(encoding="utf-8")
 NAMED = re.findall(r"`((?:swoosh|cluster)(?:\.\w+)+)`", PAGE)

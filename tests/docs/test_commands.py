@@ -8,9 +8,9 @@ import click
 import pytest
 
 from cluster.cli import main
-from cluster.cli.up import up
+from cluster.cli.agents.up import up
 from tests.docs.pages import DOCS, blocks
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
 
 HELP_PAGE = DOCS / "reference" / "commands.md"  # tests/cli/test_help.py checks its examples
 PAGES = [ROOT / "README.md", *sorted(set(DOCS.rglob("*.md")) - {HELP_PAGE})]

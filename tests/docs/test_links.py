@@ -10,7 +10,7 @@ import pytest
 from cluster.http.moved_pages import MOVED_PAGES
 from docs.generate.markdown import anchor
 from tests.docs.pages import DOCS
-from tests.helpers.source_tree import ROOT, committed
+from tests.helpers.common.source_tree import ROOT, committed
 
 POINTER = re.compile(r"(?<![\w/.-])docs/[\w./@-]*\w\.\w+(?:#[\w-]+)?")
 LINK = re.compile(r"\]\((?!\w+:)([^)\s]+)\)")

@@ -4,7 +4,7 @@ import re
 
 from cluster.http import page
 from tests.docs.pages import DOCS
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
 
 LISTED = re.findall(r"^- \[[^]]+\]\(([^)]+)\): .+$", (ROOT / "llms.txt").read_text(encoding="utf-8"), re.MULTILINE)
 

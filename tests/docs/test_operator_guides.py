@@ -17,9 +17,9 @@ from cluster.config.file import HttpSection
 from cluster.directory.opening import open_platform_directory
 from tests.docs.pages import DOCS, blocks
 from tests.docs.sections import read_section, read_section_blocks
+from tests.helpers.common.source_tree import ROOT
 from tests.helpers.needs import needs
-from tests.helpers.source_tree import ROOT
-from tests.helpers.terminal import swoosh
+from tests.helpers.node.terminal import swoosh
 
 
 def run_section(page, title):

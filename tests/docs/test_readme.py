@@ -7,7 +7,7 @@ import pytest
 
 from docs.generate.markdown import anchor
 from tests.docs.pages import DOCS
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 FIGURES = README.partition("\n## Figures\n")[2].partition("\n## ")[0]

@@ -12,7 +12,7 @@ from docs.generate.schemas import build_schemas, to_pascal_case
 from swoosh import state
 from swoosh.entry import FactItem, ProposalItem
 from swoosh.outcome import Refused
-from tests.helpers.scenario import Scenario, blocks
+from tests.helpers.core.scenario import Scenario, blocks
 
 
 @cache

@@ -8,7 +8,7 @@ from swoosh import canonical, signing
 from swoosh.client import Key
 from swoosh.errors import Malformed
 from swoosh.proposal import inputs_hash
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
 
 VECTORS = json.loads((ROOT / "docs" / "reference" / "signing-vectors.json").read_text())
 

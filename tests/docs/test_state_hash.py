@@ -13,8 +13,8 @@ from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import agreement, drive
 from cluster.storage.project_loader import ProjectLoader
 from tests.docs.pages import DOCS
-from tests.helpers.desk import Desk
-from tests.helpers.terminal import listening
+from tests.helpers.node.terminal import listening
+from tests.helpers.node.unreplicated_node import Desk
 
 SCRIPT = DOCS / "reference" / "state_hash.py"
 

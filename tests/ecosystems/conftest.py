@@ -12,7 +12,7 @@ from subprocess import DEVNULL, PIPE, STDOUT
 import pytest
 
 from chaos.scratch_user import REAL_HOME, TEST_TOOLS
-from tests.helpers.users import NOBODY, give_all
+from tests.helpers.common.users import NOBODY, give_all
 
 ROOT = Path(__file__).parents[2]
 _FOLDERS = (TEST_TOOLS / "python" / "bin", TEST_TOOLS / "pnpm" / "node_modules" / ".bin", TEST_TOOLS / "go" / "bin")

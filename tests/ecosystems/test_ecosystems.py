@@ -10,8 +10,8 @@ from aiohttp import web
 from chaos.live import find_free_port
 from cluster.agents.workspace.setup import SETUP_CACHE_HIT_NOTE
 from tests.ecosystems.projects import PROJECTS
-from tests.helpers import scripted_claude
-from tests.helpers.web import served
+from tests.helpers.common.web import served
+from tests.helpers.standins import scripted_claude
 from tests.real_agents.package_source import package_source
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_200)]

@@ -21,7 +21,7 @@ from cluster.http.members import MemberReportCollector
 from cluster.network.outbound import OutboundHttpTransport
 from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS
 from cluster.runtime.clock import ManualClock
-from tests.helpers.desk import CHART
+from tests.helpers.node.unreplicated_node import CHART
 from tests.http.conftest import Caller, Serve, serving
 
 ATLAS: dict[str, Any] = {

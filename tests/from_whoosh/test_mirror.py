@@ -13,7 +13,7 @@ from cluster.from_whoosh.legacy import WhooshReadError
 from cluster.from_whoosh.mirror import MirroredRequestBatch, RequestMirror
 from cluster.from_whoosh.record import ApiPartComparisonSummary, WhooshComparisonResults, build_empty_summary
 from cluster.providers.whoosh_settings import WhooshSettings
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Serve
 
 LOCAL = ("127.0.0.0/8",)

@@ -25,10 +25,10 @@ from cluster.runtime.clock import SystemClock
 from cluster.security.bearer_tokens import BearerAccessConfig
 from swoosh import limits
 from tests.from_whoosh.conftest import ATLAS, issue
-from tests.helpers import web as helper
-from tests.helpers.desk import Desk
-from tests.helpers.removal import remove_at_desk
-from tests.helpers.terminal import listening
+from tests.helpers.common import web as helper
+from tests.helpers.core.removal import remove_at_desk
+from tests.helpers.node.terminal import listening
+from tests.helpers.node.unreplicated_node import Desk
 
 CLAIM = WhooshWriteRequest("role", "atlas", {"agent_id": "ada", "role_name": "lead"})
 

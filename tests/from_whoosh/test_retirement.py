@@ -16,10 +16,10 @@ from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.whoosh_settings import WhooshConfigTable, WhooshSettings, was_council_formed_by_whoosh
 from cluster.security.bearer_tokens import BearerAccessConfig
 from tests.from_whoosh.conftest import ATLAS, issue
-from tests.helpers.desk import Desk
-from tests.helpers.issues import SECRET_KEYS, Issue, delivery
-from tests.helpers.terminal import typed
-from tests.helpers.web import served
+from tests.helpers.common.web import served
+from tests.helpers.node.terminal import typed
+from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.standins.issues import SECRET_KEYS, Issue, delivery
 
 PEERS = {"peers": [{"addrs": ["/ip4/192.0.2.1/tcp/9000"]}]}
 

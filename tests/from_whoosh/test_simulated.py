@@ -14,7 +14,7 @@ from cluster.from_whoosh.simulated import SimulatedWhoosh, WhooshFaultSettings, 
 from cluster.from_whoosh.simulated_records import WhooshDatabase
 from cluster.runtime.clock import SystemClock
 from tests.from_whoosh import conftest
-from tests.helpers.web import served
+from tests.helpers.common.web import served
 
 ATLAS = {"project_id": "atlas", "project_brief": "Index it.", "repository": "https://git.example/atlas"}
 

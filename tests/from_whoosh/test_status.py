@@ -14,7 +14,7 @@ from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.http.members import MemberReport
 from cluster.network.outbound import UnreachableError
 from cluster.providers.whoosh_settings import WhooshSettings
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Caller, Serve
 
 URL = "http://whoosh.example"

@@ -21,8 +21,8 @@ from swoosh.entry import Item
 from swoosh.outcome import Accepted, Answer, Refused
 from swoosh.state import RolloutRegion
 from tests.from_whoosh.conftest import ATLAS, Pair
-from tests.helpers.desk import Desk
-from tests.helpers.running import running, turns
+from tests.helpers.common.running import running, turns
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Serve
 
 PERIOD = 10

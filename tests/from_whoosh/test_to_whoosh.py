@@ -21,10 +21,10 @@ from cluster.security.bearer_tokens import BearerAccessConfig
 from swoosh.machine import Position
 from swoosh.outcome import Code, build_not_admitted_response, build_unknown_outcome_response
 from tests.from_whoosh.conftest import issue
-from tests.helpers.desk import Desk
-from tests.helpers.issues import SECRET_KEYS, Issue, delivery
-from tests.helpers.web import served
-from tests.helpers.whoosh import whoosh
+from tests.helpers.common.web import served
+from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.standins.issues import SECRET_KEYS, Issue, delivery
+from tests.helpers.standins.whoosh import whoosh
 from tests.http.conftest import Caller, Serve
 
 PROJECT = {"project_id": "atlas", "project_brief": "b", "core_roles": ["lead"]}

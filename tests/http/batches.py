@@ -3,7 +3,7 @@
 from typing import Any
 
 from swoosh import signing
-from tests.helpers.desk import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 
 
 def signed_batch(desk: Desk, proposals: list[Any], by: str = "proposer") -> dict[str, Any]:

@@ -15,8 +15,8 @@ from openapi_schema_validator import OAS31Validator
 from cluster.http.listener import HttpListener
 from cluster.http.request import ListenerLimits
 from docs.generate.openapi import read_openapi, render_openapi_json
-from tests.helpers.desk import Desk
-from tests.helpers.terminal import port_of
+from tests.helpers.node.terminal import port_of
+from tests.helpers.node.unreplicated_node import Desk
 
 SPEC: dict[str, Any] = json.loads(render_openapi_json(read_openapi()))
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from swoosh import canonical
-from tests.helpers.fast_path import record_fast_requests
+from tests.helpers.node.fast_path import record_fast_requests
 from tests.http.conftest import Caller
 
 PROPOSAL = b"POST /transition HTTP/1.1"

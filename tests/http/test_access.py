@@ -22,7 +22,7 @@ from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import BearerAccessConfig, JwtProvider
 from cluster.security.permissions import Permission
 from cluster.security.secret_files import SecretString
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Caller, Reply, Serve
 
 CI, ADMIN, SEVEN = "ci-0123456789abcdef0123", "admin-0123456789abcdef01", "seven-0123456789abcdef01"

@@ -19,7 +19,7 @@ from cluster.storage.history import History
 from cluster.storage.snapshot_install import SnapshotFile
 from cluster.storage.snapshot_server import SnapshotServer
 from swoosh.snapshot import SnapshotManifest
-from tests.helpers.desk import KEYS, Desk, FakeShelf
+from tests.helpers.node.unreplicated_node import KEYS, Desk, FakeShelf
 from tests.http.conftest import Caller
 
 

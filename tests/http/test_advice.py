@@ -20,9 +20,9 @@ from cluster.http import responses
 from swoosh import canonical, hlc, signing, windows
 from swoosh.outcome import CLUSTER_CONDITION_CODES, Code, build_not_admitted_response
 from swoosh.proposal import RESERVED_KEYS
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.secrets import CANARY
-from tests.helpers.source_tree import nodes, product
+from tests.helpers.common.secrets import CANARY
+from tests.helpers.common.source_tree import nodes, product
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 from tests.http.conftest import SPEC, Caller, Reply, Serve
 
 Story = Callable[[Desk, Caller], Awaitable[tuple[Reply, Reply]]]
@@ -35,7 +35,7 @@ ELSEWHERE = {
     Code.INTERNAL: "a bug: there is nothing to do but to report it",
     Code.CHART_MISMATCH: "tests/proposals/test_chart_support.py",
     Code.TOO_SLOW: "tests/http/test_listener.py",
-    Code.NOT_KEPT: "tests/cli/test_look_back.py",
+    Code.NOT_KEPT: "tests/cli/projects/test_look_back.py",
     Code.NOT_IMPLEMENTED: "each reason names another way",
     Code.TOO_MANY_PROJECTS: "tests/proposals/test_project_quota.py",
 }

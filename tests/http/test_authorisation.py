@@ -26,10 +26,10 @@ from swoosh.proposal import CLUSTER
 from swoosh.read_tokens import create_read_token
 from swoosh.regions.registry import IDENTITY_ROLES
 from swoosh.state import Identity
-from tests.helpers.desk import CHART, KEYS, Desk, FakeShelf
-from tests.helpers.electors import message
-from tests.helpers.invited import ADMIN
-from tests.helpers.two_teams import ABSENT, OTHER, OWN, PLANTED, Credentials, TwoTeams, key_of
+from tests.helpers.core.electors import message
+from tests.helpers.node.invited import ADMIN
+from tests.helpers.node.two_teams import ABSENT, OTHER, OWN, PLANTED, Credentials, TwoTeams, key_of
+from tests.helpers.node.unreplicated_node import CHART, KEYS, Desk, FakeShelf
 
 CAUSES = {
     "anonymous": "need Authorization",

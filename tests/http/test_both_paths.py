@@ -24,9 +24,9 @@ from cluster.security.bearer_tokens import BearerAccessConfig
 from cluster.telemetry.metrics import Metrics
 from swoosh import canonical, limits, signing
 from swoosh.outcome import Code, build_not_admitted_response
-from tests.helpers.desk import Desk
-from tests.helpers.fast_path import record_fast_requests
-from tests.helpers.terminal import port_of
+from tests.helpers.node.fast_path import record_fast_requests
+from tests.helpers.node.terminal import port_of
+from tests.helpers.node.unreplicated_node import Desk
 
 pytestmark = pytest.mark.slow
 

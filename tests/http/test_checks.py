@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from swoosh.outcome import Code, Unavailable, build_not_admitted_response
-from tests.helpers.desk import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 from tests.http.batches import signed_batch
 from tests.http.conftest import Caller
 

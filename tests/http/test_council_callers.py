@@ -4,7 +4,7 @@ import pytest
 
 from swoosh.outcome import Code, Unavailable
 from swoosh.settings import tidal_schedule
-from tests.helpers.council_desk import CouncilDesk
+from tests.helpers.node.council_node import CouncilDesk
 
 FIRST_ANSWER = ("index", "decision", "idem_key", "hlc")
 

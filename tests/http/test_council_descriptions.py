@@ -7,9 +7,9 @@ from cluster.providers.agents import FormingCouncil, build_council_offer
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig
-from tests.helpers.charts import released_chart
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.secrets import CANARY
+from tests.helpers.common.secrets import CANARY
+from tests.helpers.core.charts import released_chart
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 
 FILE = {"scribe": RoleProfile("scribe", "Scribe", "Writes it down", capabilities=("prose",))}
 SURVEYOR = {"role_name": "surveyor", "agent_name": "Surveyor", "required_skills": ["gis"], "description": "Reads maps"}
@@ -79,7 +79,7 @@ async def test_what_cannot_be_stored_is_left_out_with_a_warning(desk, serve, cha
 
 
 async def test_an_older_statechart_still_takes_the_request(desk, serve, monkeypatch):
-    monkeypatch.setattr("tests.helpers.desk.CHART", released_chart(5))
+    monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", released_chart(5))
     old = Desk(whoosh=desk.whoosh)
     made = await (await serve(old)).post("/api/v1/opportunities/council", ASKED)
     assert made.status == 201 and "swoosh upgrade activate" in made.body["warnings"][0]

@@ -11,7 +11,7 @@ from cluster.runtime.exits import ExitCode
 from swoosh.entry import Item
 from swoosh.errors import CorruptDataError
 from swoosh.outcome import Answer
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Caller
 
 

@@ -4,8 +4,8 @@ import pytest
 
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig
-from tests.helpers.desk import Desk
-from tests.helpers.secrets import CANARY
+from tests.helpers.common.secrets import CANARY
+from tests.helpers.node.unreplicated_node import Desk
 
 AT = "http://127.0.1.1:9000"
 

@@ -3,8 +3,8 @@
 import pytest
 
 from swoosh.client import Client, Key
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.terminal import listening
+from tests.helpers.node.terminal import listening
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 
 HASH = "sha256-" + "a" * 64
 HASHES = dict.fromkeys(("content_hash", "member_set_hash", "environment_hash"), HASH)

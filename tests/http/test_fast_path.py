@@ -20,8 +20,8 @@ from cluster.runtime.eager import run_eagerly
 from cluster.telemetry.metrics import Metrics
 from swoosh import limits
 from swoosh.outcome import Code, build_not_admitted_response
-from tests.helpers.desk import Desk
-from tests.helpers.fast_path import record_fast_requests, use_the_sdk
+from tests.helpers.node.fast_path import record_fast_requests, use_the_sdk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Caller, Serve
 from tests.http.raw_requests import ORDINARY, PROPOSAL, Line, request
 

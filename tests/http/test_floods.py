@@ -11,8 +11,8 @@ from cluster.http.short_waits import SHORT_WAITS_MAX
 from cluster.proposals import batch_limit
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code, build_not_admitted_response
-from tests.helpers.desk import Desk
-from tests.helpers.running import turns
+from tests.helpers.common.running import turns
+from tests.helpers.node.unreplicated_node import Desk
 
 NO_WAIT = {"Prefer": "wait=0"}
 

@@ -9,7 +9,7 @@ from cluster.node.disk_space import DiskSpaceForecaster
 from cluster.raft.driver import Role
 from cluster.runtime.clock import ManualClock
 from cluster.storage.disk_usage import DiskCategory, DiskUsage
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Caller
 
 PROBES = ("/health/live", "/health/ready", "/leader", "/follower")

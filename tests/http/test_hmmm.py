@@ -9,8 +9,8 @@ import pytest
 from cluster.providers.hmmm_votes import PROPOSAL_MESSAGE_TYPE
 from swoosh.outcome import build_unknown_outcome_response
 from swoosh.quorum import SubmittedVote
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.electors import asked, cast, message
+from tests.helpers.core.electors import asked, cast, message
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 from tests.http.conftest import Caller
 
 

@@ -7,8 +7,8 @@ import pytest
 from cluster.config.file import HttpSection
 from cluster.http.hosts import is_disallowed_host
 from cluster.providers.issue_settings import IssueSettings
-from tests.helpers.desk import Desk
-from tests.helpers.issues import SECRET_KEYS, delivery
+from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.standins.issues import SECRET_KEYS, delivery
 from tests.http.conftest import SPEC
 from tests.http.raw_requests import Line, request
 

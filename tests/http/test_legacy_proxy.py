@@ -17,7 +17,7 @@ from cluster.http.legacy_proxy import SHIM_HEALTH_PATH, ShimProxy
 from cluster.runtime.clock import SystemClock
 from swoosh import limits
 from swoosh.client.retry import Policy
-from tests.helpers.web import served
+from tests.helpers.common.web import served
 
 CLAIM = "/api/v1/councils/atlas/claims"
 PROPOSAL = {"current_state_hash": "genesis", "transition": "T", "inputs_hash": "a" * 64, "signer": "s"}

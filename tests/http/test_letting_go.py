@@ -7,8 +7,8 @@ import pytest
 
 from cluster.node.health import ServingAbility
 from swoosh.outcome import Code, build_not_admitted_response
-from tests.helpers.desk import Desk
-from tests.helpers.terminal import listening
+from tests.helpers.node.terminal import listening
+from tests.helpers.node.unreplicated_node import Desk
 
 
 @pytest.mark.slow

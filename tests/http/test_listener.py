@@ -12,7 +12,7 @@ from cluster.http import listener
 from cluster.http.listener import HttpListener
 from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Serve
 
 DEADLINE = 20.0

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.providers.lenient import derive_artifact_hash
 from swoosh import limits
-from tests.helpers.council_desk import CouncilDesk
+from tests.helpers.node.council_node import CouncilDesk
 
 
 @pytest.fixture

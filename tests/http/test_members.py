@@ -9,7 +9,7 @@ from cluster.http import members
 from cluster.http.members import MemberReport, MemberReportCollector
 from cluster.network.outbound import UnreachableError
 from cluster.runtime.clock import ManualClock
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Caller
 
 

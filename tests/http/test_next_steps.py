@@ -6,7 +6,7 @@ from cluster.http import tasks
 from swoosh import state
 from swoosh.catalog import GUARDS, passed
 from swoosh.merkle import MerkleMap
-from tests.helpers.desk import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 from tests.http.conftest import Caller
 
 

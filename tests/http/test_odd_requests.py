@@ -20,7 +20,7 @@ from cluster.security.bearer_tokens import WHOOSH_ROLES, BearerAccessConfig
 from cluster.worker.receive import build_receiver_app
 from cluster.worker.receiver import EffectReceiver
 from swoosh.client.retry import Policy
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import SPEC, Caller, Serve
 
 DEEP = 20_000

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from cluster.cli.health_survey import ClusterHealthSurvey
-from cluster.cli.inspect import print_cluster_status
+from cluster.cli.operations.health_survey import ClusterHealthSurvey
+from cluster.cli.operations.inspect import print_cluster_status
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig, BearerCaller
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 
 TOKENS = BearerAccessConfig({"service-token": BearerCaller("ci", frozenset({"service"}))})
 ANONYMOUS = TOKENS._replace(anonymous=frozenset({"agent"}))

@@ -14,7 +14,7 @@ from cluster.http.members import MemberReportCollector
 from cluster.http.whoosh.tasks import STATUS
 from cluster.telemetry.metrics import Metrics
 from swoosh.outcome import Code
-from tests.helpers.desk import CHART, Desk
+from tests.helpers.node.unreplicated_node import CHART, Desk
 from tests.http.conftest import SPEC, Caller
 
 METHODS = {"get", "post", "head", "options"}

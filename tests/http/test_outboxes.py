@@ -16,8 +16,8 @@ from cluster.storage.store import INITIAL_POSITION, Store
 from swoosh import genesis
 from swoosh.entry import OutboxSkippedItem
 from swoosh.machine import Applied, Position
-from tests.helpers.desk import CHART, Desk
-from tests.helpers.secrets import nothing_redacted
+from tests.helpers.common.secrets import nothing_redacted
+from tests.helpers.node.unreplicated_node import CHART, Desk
 from tests.http.conftest import Caller
 
 

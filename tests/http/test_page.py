@@ -5,7 +5,7 @@ import re
 import pytest
 
 from cluster.http import page
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Caller, Serve
 from tests.released.surface import recorded
 

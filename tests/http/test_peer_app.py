@@ -18,11 +18,11 @@ from cluster.node.forwarder import SUBMIT_CALL, TALLY_VOTES_CALL
 from cluster.raft.install import NEWEST_SNAPSHOT_CALL, SNAPSHOT_CHUNK_CALL, SNAPSHOT_OFFER_CALL
 from cluster.runtime.clock import ManualClock
 from cluster.storage.snapshot_server import SnapshotServer
-from tests.helpers.desk import Desk, FakeShelf
-from tests.helpers.name_server import NO_SUCH_NAME, serve_names
-from tests.helpers.peer_members import Papers
-from tests.helpers.peers import reached
-from tests.helpers.web import served
+from tests.helpers.common.web import served
+from tests.helpers.node.unreplicated_node import Desk, FakeShelf
+from tests.helpers.raft.peer_members import Papers
+from tests.helpers.raft.peers import reached
+from tests.helpers.standins.name_server import NO_SUCH_NAME, serve_names
 
 ADDRESSES = Path("/proc/net/if_inet6")
 

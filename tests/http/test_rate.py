@@ -17,7 +17,7 @@ from cluster.http.request import NODE_APP_KEY
 from cluster.runtime.clock import ManualClock
 from swoosh import canonical
 from swoosh.outcome import Code, Unavailable, build_not_admitted_response
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.batches import signed_batch
 from tests.http.conftest import Caller, Reply, Serve
 

@@ -20,7 +20,7 @@ from swoosh import limits, state
 from swoosh.hashing import HASH_PREFIX
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import Code, FieldChange, Refused, build_not_admitted_response
-from tests.helpers.desk import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 from tests.http.conftest import Caller, Serve
 from tests.http.read_stand_ins import Patient, Remembers
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from swoosh import limits, state
-from tests.helpers.desk import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 from tests.http.conftest import Caller
 
 Make = Callable[[Desk], Any]

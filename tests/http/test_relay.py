@@ -10,7 +10,7 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from cluster.cli.snapshot import download_backup
+from cluster.cli.operations.snapshot import download_backup
 from cluster.http import relay
 from cluster.http.authorisation import requires
 from cluster.http.rate import get_client_address, is_from_trusted_proxy
@@ -21,9 +21,9 @@ from cluster.node.health import ServingAbility
 from cluster.security import tls
 from cluster.security.permissions import Permission
 from cluster.security.secret_files import SecretString
-from tests.helpers.desk import Desk
-from tests.helpers.peer_members import CLUSTER, NODES, Papers
-from tests.helpers.terminal import port_of
+from tests.helpers.node.terminal import port_of
+from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.raft.peer_members import CLUSTER, NODES, Papers
 
 TOKEN = "t" * 32
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.helpers.issues import Issue
-from tests.helpers.removal import remove_at_desk
+from tests.helpers.core.removal import remove_at_desk
+from tests.helpers.standins.issues import Issue
 from tests.http.webhook_site import every_forge, site
 from tests.http.whoosh_callers import FLEET, SERVICE, bearer, regions
 from tests.http.whoosh_tasks import TASK, claimed, desk, ingest, shown, step, steps

@@ -12,9 +12,9 @@ from swoosh import signing
 from swoosh.entry import ProposalItem
 from swoosh.hashing import digest
 from swoosh.outcome import Code, Refused, build_not_admitted_response
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.restrictions import OWN_POLICY
-from tests.helpers.secrets import A20, CANARY, OPENAI
+from tests.helpers.common.secrets import A20, CANARY, OPENAI
+from tests.helpers.core.restrictions import OWN_POLICY
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 from tests.http.conftest import Caller, Serve
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.http import shared_answers
 from cluster.runtime.clock import ManualClock
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Caller, Serve
 
 SHARING = {"Cache-Control": "max-age=1"}

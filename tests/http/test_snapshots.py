@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Caller
 
 

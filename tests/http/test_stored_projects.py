@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from cluster.node import task_index
-from tests.helpers.eviction import evict_all
+from tests.helpers.core.eviction import evict_all
 from tests.http.whoosh_callers import FLEET, bearer, working
 from tests.http.whoosh_tasks import desk, step
 

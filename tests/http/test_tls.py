@@ -13,10 +13,10 @@ from cluster.http.fast_path import FastPath
 from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.security import secret_files
-from tests.helpers.caller_tls import Authority, certificate_of
-from tests.helpers.desk import Desk
-from tests.helpers.event_loops import on_both_loops
-from tests.helpers.terminal import port_of
+from tests.helpers.common.caller_tls import Authority, certificate_of
+from tests.helpers.common.event_loops import on_both_loops
+from tests.helpers.node.terminal import port_of
+from tests.helpers.node.unreplicated_node import Desk
 
 DAY_US = 86_400_000_000
 STATE = b"GET /state HTTP/1.1\r\nHost: localhost\r\n\r\n"

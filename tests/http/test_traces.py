@@ -9,7 +9,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from cluster.telemetry.traces import TransitionTracer
 from swoosh.entry import ProposalItem
 from swoosh.hashing import HASH_PREFIX
-from tests.helpers.desk import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 from tests.http.conftest import Caller, Serve
 from tests.http.raw_requests import ORDINARY, Line, request
 

@@ -8,7 +8,7 @@ import pytest
 from cluster.http import responses
 from swoosh import canonical, limits
 from swoosh.outcome import Answer, Code, Refused
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.batches import signed_batch
 from tests.http.conftest import Caller
 

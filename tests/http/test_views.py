@@ -15,7 +15,7 @@ from swoosh.client.task_index import IndexedTasks
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import Code, build_not_admitted_response
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.read_stand_ins import Patient, Remembers
 
 VIEWS = ["/view/board", "/view/task?task=parser", "/view/usage", "/view/graph"]

@@ -10,7 +10,7 @@ from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock
 from swoosh.machine import Applied, Position
 from swoosh.wal import WalRecord
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Caller, Serve
 from tests.http.event_streams import DEADLINE, watching
 

@@ -16,8 +16,8 @@ from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.secret_files import SecretString
 from swoosh import limits
 from swoosh.outcome import Code, build_not_admitted_response
-from tests.helpers.desk import Desk
-from tests.helpers.issues import SECRET_KEYS, SECRETS, Issue, delivery, signed
+from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.standins.issues import SECRET_KEYS, SECRETS, Issue, delivery, signed
 from tests.http.conftest import Serve
 from tests.http.webhook_site import FORGES, Site, every_forge, site
 

@@ -20,7 +20,7 @@ from cluster.security.node_key import NodeKey
 from swoosh import limits
 from swoosh.hashing import digest
 from swoosh.outcome import Code, Refused
-from tests.helpers.desk import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 from tests.http.conftest import Caller, Reply, Serve
 from tests.http.whoosh_callers import (
     COUNCIL,

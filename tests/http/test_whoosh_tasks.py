@@ -7,7 +7,7 @@ import pytest
 from cluster.node.task_index import ANY_STATUS, TaskStatusIndex
 from swoosh import limits
 from swoosh.hashing import digest
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.whoosh_callers import COUNCIL, FLEET, SERVICE, WHOOSH, bearer, regions, working
 from tests.http.whoosh_tasks import REPOSITORY, TASK, claimed, desk, ingest, shown, step, steps
 

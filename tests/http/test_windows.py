@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from cluster.runtime.clock import SystemClock
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.conftest import Serve
 
 

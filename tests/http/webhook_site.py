@@ -10,8 +10,8 @@ from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.whoosh_settings import WhooshSettings
 from swoosh.state import BoardTask, ProjectRegions
-from tests.helpers.desk import Desk
-from tests.helpers.issues import SECRET_KEYS, delivery
+from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.standins.issues import SECRET_KEYS, delivery
 from tests.http.conftest import Caller, Reply, Serve
 
 FORGES = ("gitea", "github", "gitlab")

@@ -8,8 +8,8 @@ from cluster.security.bearer_tokens import BearerAccessConfig
 from cluster.security.bearer_tokens import BearerCaller as Who
 from swoosh.hashing import digest
 from swoosh.state import ProjectRegions
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.electors import asked, cast
+from tests.helpers.core.electors import asked, cast
+from tests.helpers.node.unreplicated_node import KEYS, Desk
 from tests.http.conftest import Caller, Reply
 
 DEV, SERVICE, FLEET, SEVEN = "dev-token", "service-token", "fleet-token", "seven-token"

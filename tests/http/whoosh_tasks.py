@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.providers.whoosh_settings import WhooshSettings
-from tests.helpers.desk import Desk
+from tests.helpers.node.unreplicated_node import Desk
 from tests.http.whoosh_callers import FLEET, SERVICE, WHOOSH, bearer
 
 REPOSITORY = "https://git.example/acme/atlas"

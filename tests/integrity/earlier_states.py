@@ -13,7 +13,7 @@ from cluster.storage import history as files
 from cluster.storage.history import HistoryEntry
 from swoosh import idempotency, state
 from swoosh.idempotency import LedgerEntry
-from tests.helpers.store_history import history
+from tests.helpers.node.store_history import history
 
 
 def after(entry: int) -> dict[str, str]:

@@ -13,7 +13,7 @@ from cluster.storage import archive
 from cluster.storage.archive import ArchivingCluster, DiskArchiveFolder
 from cluster.storage.oldest_records import iterate_oldest_steps
 from swoosh.hashing import hash_collection_entries
-from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
+from tests.helpers.node.stored_solo import PERIOD_MS, StoredSolo
 
 
 class Archived:

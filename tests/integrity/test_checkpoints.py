@@ -18,7 +18,7 @@ from swoosh.entry import CheckpointItem
 from swoosh.hashing import digest
 from swoosh.machine import Applied, Machine, ProjectHeadHashes, StateOverlay
 from swoosh.outcome import Accepted, Answer, Code, Unavailable
-from tests.helpers.group import Group, NodeHost, accepted
+from tests.helpers.raft.group import Group, NodeHost, accepted
 
 EVERY = 5
 HASH = digest("solo", "a report")

@@ -25,8 +25,8 @@ from cluster.storage.store import Store
 from swoosh import state
 from swoosh.outcome import Accepted
 from swoosh.proposal import CLUSTER
-from tests.helpers.full_disk import full_disk
-from tests.helpers.store_history import create, history, recorded
+from tests.helpers.node.store_history import create, history, recorded
+from tests.helpers.standins.full_disk import full_disk
 from tests.integrity.earlier_states import LATER, Ledger, after, ask, hash_in
 
 LAST = len(history().entries)

@@ -18,7 +18,7 @@ from cluster.storage import layout, store
 from cluster.storage.kv import ColumnFamily, KeyValueBatch, MemoryKeyValue
 from cluster.storage.store import Store
 from swoosh import wal
-from tests.helpers.store_history import history, recorded
+from tests.helpers.node.store_history import history, recorded
 
 LAST = len(history().entries)
 

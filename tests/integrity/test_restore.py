@@ -41,11 +41,11 @@ from swoosh import genesis, snapshot
 from swoosh.proposal import CLUSTER
 from swoosh.restore import RESTORE_INDEX_GAP, RESTORED_RECORD_NAME
 from swoosh.state import as_cluster_regions
-from tests.helpers.full_disk import full_disk
-from tests.helpers.store_history import create, history, overwrite, write_log
+from tests.helpers.node.store_history import create, history, overwrite, write_log
+from tests.helpers.standins.full_disk import full_disk
 from tests.integrity.earlier_states import LATER, after, ask, hash_in
 
-verify_command = importlib.import_module("cluster.cli.verify")
+verify_command = importlib.import_module("cluster.cli.projects.verify")
 LAST = len(history().entries)
 APPLIED = LAST - 5
 """The node was lost before it applied the last entries of its log."""

@@ -18,8 +18,8 @@ from swoosh.entry import CheckpointItem, OutboxDeliveredItem
 from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied
 from swoosh.outcome import Code, Refused
-from tests.helpers.group import Group
-from tests.helpers.store_history import forge, history, overwrite, recorded
+from tests.helpers.node.store_history import forge, history, overwrite, recorded
+from tests.helpers.raft.group import Group
 
 FIXED = random.Random(20)
 PERIOD = 60.0

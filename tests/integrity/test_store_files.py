@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from cluster import config
-from cluster.cli.serve import replace_store_for_rejoin
+from cluster.cli.operations.serve import replace_store_for_rejoin
 from cluster.config import NodeConfig
 from cluster.directory.per_node_creation import Plan, create
 from cluster.integrity import store_files
@@ -27,7 +27,7 @@ from cluster.storage.snapshot_install import CURRENT_STORE_FILE_NAME, READY_MARK
 from cluster.storage.snapshots import DiskSnapshotStorage
 from cluster.storage.store import Store
 from cluster.storage.sync_marker import FileSyncMarker
-from tests.helpers.users import NOBODY, as_ordinary_user, closed_to_users, give_all, public_directory
+from tests.helpers.common.users import NOBODY, as_ordinary_user, closed_to_users, give_all, public_directory
 
 REPOSITORY = Path(__file__).parents[2]
 

@@ -38,7 +38,7 @@ from swoosh import entry as log_entry
 from swoosh.entry import CheckpointItem, FactItem, HashRequestItem, Item, LogEntry, Note, ProposalItem, SignedBatchItem
 from swoosh.machine import Machine
 from swoosh.principal import format_principal
-from tests.helpers.store_history import (
+from tests.helpers.node.store_history import (
     advance,
     create,
     forge,

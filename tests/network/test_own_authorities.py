@@ -11,8 +11,8 @@ from aiohttp.test_utils import RawTestServer
 from cluster.agents.notifications.sending import NotificationSendFailed, send_notification
 from cluster.runtime.clock import SystemClock
 from cluster.worker.repository import RepositoryUnreachable
-from tests.helpers.caller_tls import Authority
-from tests.helpers.gits import git
+from tests.helpers.common.caller_tls import Authority
+from tests.helpers.common.gits import git
 
 COMMIT = "a" * 40
 

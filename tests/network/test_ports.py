@@ -14,9 +14,9 @@ from aiohttp import web
 from cluster.http.connections import serve_app_on_port
 from cluster.network.closing import close_listening_port
 from cluster.network.opening import ACCEPTORS_PER_SOCKET, add_acceptor_servers, open_listening_port
-from tests.helpers.desk import Desk
 from tests.helpers.needs import needs_linux
-from tests.helpers.terminal import port_of
+from tests.helpers.node.terminal import port_of
+from tests.helpers.node.unreplicated_node import Desk
 
 Port = AbstractAsyncContextManager[int]
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.helpers.group import Group, NodeHost
+from tests.helpers.raft.group import Group, NodeHost
 
 
 @pytest.fixture

@@ -22,11 +22,11 @@ from swoosh import proposal
 from swoosh.entry import Item, ProposalItem
 from swoosh.outcome import Accepted, Answer, Code, build_not_admitted_response
 from swoosh.state import Formation
-from tests.helpers.charts import released_chart
-from tests.helpers.electors import NODES, accepted, claim, let_nodes_vote, register
-from tests.helpers.leading import Leading
-from tests.helpers.running import running
-from tests.helpers.walk import At, walk
+from tests.helpers.common.running import running
+from tests.helpers.core.charts import released_chart
+from tests.helpers.core.electors import NODES, accepted, claim, let_nodes_vote, register
+from tests.helpers.core.walk import At, walk
+from tests.helpers.node.leading import Leading
 
 SOON, LATER = 1.0, 5.0
 """Seconds in which everything that is due is done, and in which what was reported shortly has run out."""
@@ -362,7 +362,7 @@ async def test_an_agent_without_a_key_that_is_gone_costs_its_task_no_try():
 
 
 async def test_a_lost_lease_is_a_failure_until_statechart_5_is_activated(monkeypatch):
-    monkeypatch.setattr("tests.helpers.leading.the_chart", lambda: released_chart(4))
+    monkeypatch.setattr("tests.helpers.node.leading.the_chart", lambda: released_chart(4))
     house = await claimed(2_000)
     await house.run(LATER)
     assert (parser(house).state, parser(house).failures) == ("OPEN", 1)

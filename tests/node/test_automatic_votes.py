@@ -17,9 +17,9 @@ from cluster.security.node_key import NodeKey
 from swoosh.outcome import Code, Refused, build_not_admitted_response
 from swoosh.quorum import SubmittedVote
 from swoosh.state import Formation
-from tests.helpers.electors import NODES, claim, let_nodes_vote, register
-from tests.helpers.leading import Leading
-from tests.helpers.running import running
+from tests.helpers.common.running import running
+from tests.helpers.core.electors import NODES, claim, let_nodes_vote, register
+from tests.helpers.node.leading import Leading
 
 
 class Hall(Leading):

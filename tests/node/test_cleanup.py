@@ -13,9 +13,9 @@ from cluster.runtime import exits
 from cluster.storage.purge import MemoryErasurePurger
 from swoosh.entry import ProposalItem
 from swoosh.outcome import Refused
-from tests.helpers.cleanup import FAILPOINTS
-from tests.helpers.group import Group, NodeHost, accepted
-from tests.helpers.planted import PLANTED, is_in
+from tests.helpers.common.planted import PLANTED, is_in
+from tests.helpers.node.cleanup import FAILPOINTS
+from tests.helpers.raft.group import Group, NodeHost, accepted
 
 
 @pytest.fixture

@@ -18,7 +18,7 @@ from cluster.telemetry.metrics import Metrics
 from swoosh import wal
 from swoosh.machine import Applied
 from swoosh.outcome import Accepted, Answer
-from tests.helpers.group import Group, NodeHost, accepted
+from tests.helpers.raft.group import Group, NodeHost, accepted
 
 READS = ("/state?consistency=local", "/projects", "/wal", "/decisions", "/rejections", "/health", "/health/live")
 PROBES = ("/health/ready", "/leader", "/follower", "/metrics", "/transitions/nobody", "/watch?from=0")

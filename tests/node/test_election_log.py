@@ -1,7 +1,7 @@
 """The latest elections, from what several nodes have seen."""
 
 from cluster.node.election_log import ELECTIONS_KEPT, Election, merge_elections
-from tests.helpers.group import Group
+from tests.helpers.raft.group import Group
 
 
 def test_the_earliest_known_time_of_each_term_counts():

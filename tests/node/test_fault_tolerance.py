@@ -5,7 +5,7 @@ import pytest
 from cluster.http import health, members
 from cluster.node.fault_tolerance import compute_fault_tolerance
 from swoosh import project_cache
-from tests.helpers.group import Group
+from tests.helpers.raft.group import Group
 
 
 @pytest.mark.parametrize(

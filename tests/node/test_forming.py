@@ -29,8 +29,8 @@ from swoosh.outcome import Accepted, Code, FactAccepted, Refused
 from swoosh.proposal import encode_for_log
 from swoosh.regions.council import build_council_poll
 from swoosh.state import ProjectRegions, as_project
-from tests.helpers.group import Group, NodeHost, accepted
-from tests.helpers.secrets import nothing_redacted
+from tests.helpers.common.secrets import nothing_redacted
+from tests.helpers.raft.group import Group, NodeHost, accepted
 
 ROLES = ("lead", "build", "test")
 DAY_MS = 86_400_000

@@ -38,11 +38,11 @@ from swoosh import limits
 from swoosh.entry import Item, ProposalItem, SignedBatchItem, count_proposals_and_facts, pack_items, unpack_items
 from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 from swoosh.quorum import SubmittedVote
-from tests.helpers.desk import KEYS, Desk
-from tests.helpers.electors import asked, cast
-from tests.helpers.peer_members import Papers
-from tests.helpers.peers import reached
-from tests.helpers.running import turns
+from tests.helpers.common.running import turns
+from tests.helpers.core.electors import asked, cast
+from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.raft.peer_members import Papers
+from tests.helpers.raft.peers import reached
 
 DEADLINE = 20.0
 

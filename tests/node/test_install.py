@@ -12,7 +12,7 @@ from cluster.raft.retention import LogRetentionLimits
 from cluster.storage import layout
 from cluster.storage.kv import ColumnFamily, KeyValueBatch
 from cluster.storage.store import StateHashDivergence
-from tests.helpers.group import Group, Neighbours, NodeHost, NodeProcess, accepted
+from tests.helpers.raft.group import Group, Neighbours, NodeHost, NodeProcess, accepted
 
 KEPT = 4
 PACE = NodeIntervals(snapshot_entries=10, snapshot_seconds=0.5, snapshots_apart_seconds=0.1)

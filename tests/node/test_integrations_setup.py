@@ -19,7 +19,7 @@ from cluster.providers.provider import Provider
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
-from tests.helpers.sealed import seal_for
+from tests.helpers.node.sealed import seal_for
 
 KACHING = """
 [kaching]

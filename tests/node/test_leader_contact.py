@@ -6,7 +6,7 @@ from cluster.node.health import ServingAbility
 from cluster.node.leader_contact import FollowerProgress, LeaderContactMonitor
 from cluster.raft.driver import Raft
 from swoosh.outcome import Code
-from tests.helpers.group import Group, Neighbours, accepted
+from tests.helpers.raft.group import Group, Neighbours, accepted
 
 pytestmark = pytest.mark.slow
 

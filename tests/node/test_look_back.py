@@ -6,7 +6,7 @@ from cluster.integrity.earlier_state import StateNotKept
 from cluster.node.look_back import LATEST_LOG_POSITION, PastState, PastStateReader
 from cluster.runtime.clock import SystemClock
 from cluster.storage.history import History, LogMark
-from tests.helpers.stored_solo import StoredSolo
+from tests.helpers.node.stored_solo import StoredSolo
 from tests.integrity.earlier_states import ask
 
 

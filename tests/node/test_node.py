@@ -25,8 +25,8 @@ from swoosh.outcome import (
     build_unknown_outcome_response,
 )
 from swoosh.state import as_project
-from tests.helpers.group import Group, NodeHost, accepted, activation, restart
-from tests.helpers.raft_group import append
+from tests.helpers.raft.group import Group, NodeHost, accepted, activation, restart
+from tests.helpers.raft.raft_group import append
 
 
 def test_a_fault_in_regular_work_stops_the_node(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,7 @@ from cluster.node import unfit_leader
 from cluster.node.forwarder import SUBMIT_CALL
 from cluster.node.peer_checks import PEER_CHECK_CALL
 from cluster.security.secret_files import SecretString
-from tests.helpers.group import Group, Neighbours, accepted
+from tests.helpers.raft.group import Group, Neighbours, accepted
 
 
 @pytest.fixture

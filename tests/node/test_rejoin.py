@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from swoosh.outcome import Refused
-from tests.helpers.group import Group, NodeHost, accepted
+from tests.helpers.raft.group import Group, NodeHost, accepted
 
 
 def wiped(group: Group, victim: NodeHost) -> NodeHost:

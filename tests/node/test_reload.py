@@ -22,9 +22,9 @@ from cluster.runtime.file_watch import FileWatch
 from cluster.security.node_key import NodeKey
 from cluster.security.secret_files import SecretString
 from swoosh.principal import NODE_ROLES
-from tests.helpers.group import Group, accepted
-from tests.helpers.policy_file import POLICY
-from tests.helpers.terminal import swoosh
+from tests.helpers.node.policy_file import POLICY
+from tests.helpers.node.terminal import swoosh
+from tests.helpers.raft.group import Group, accepted
 
 
 def test_a_changed_file_is_taken_up_and_a_wrong_one_is_not(tmp_path: Path) -> None:

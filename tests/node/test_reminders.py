@@ -5,10 +5,10 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from cluster.cli.reminders import iter_limit_warnings, iter_reminder_lines
+from cluster.cli.operations.reminders import iter_limit_warnings, iter_reminder_lines
 from cluster.config import packaged_chart
 from cluster.node.reminders import BackupState, Reminders
-from tests.helpers.group import Group, accepted
+from tests.helpers.raft.group import Group, accepted
 
 
 def report(applied=1, **fields):

@@ -21,7 +21,7 @@ from cluster.storage.store import Store
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 from swoosh.state import RetentionRegion
-from tests.helpers.group import Group, accepted
+from tests.helpers.raft.group import Group, accepted
 
 PERIOD = 2.0
 

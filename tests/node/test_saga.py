@@ -22,8 +22,8 @@ from cluster.storage.store import Store
 from swoosh import state
 from swoosh.outcome import Accepted, Answer
 from swoosh.state import Asset
-from tests.helpers.group import Group, NodeHost, accepted
-from tests.helpers.receiver import ADDRESS, URL, Dead, Site, Way
+from tests.helpers.raft.group import Group, NodeHost, accepted
+from tests.helpers.standins.receiver import ADDRESS, URL, Dead, Site, Way
 
 PROJECT = "atlas"
 REST_SECONDS = 10.0

@@ -10,9 +10,9 @@ from jwt.algorithms import ECAlgorithm, OKPAlgorithm
 
 from cluster import config
 from cluster.node.shared_settings import SettingDigests
-from tests.helpers.policy_file import POLICY
-from tests.helpers.sealed import seal_for
-from tests.helpers.terminal import swoosh
+from tests.helpers.node.policy_file import POLICY
+from tests.helpers.node.sealed import seal_for
+from tests.helpers.node.terminal import swoosh
 
 KEY = b"k" * 32
 CI, BOT = f"ci service,agent {'a' * 32}", f"bot agent {'b' * 32}"

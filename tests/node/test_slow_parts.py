@@ -5,11 +5,11 @@ import pytest
 
 from chaos.simulation.plan import SlowSpell
 from chaos.simulation.slow_spell import SlowMachines
-from cluster.cli.health_survey import ClusterHealthSurvey
+from cluster.cli.operations.health_survey import ClusterHealthSurvey
 from cluster.node.slow_parts import LASTING_SECONDS, SlowPartFinder, UsualDelays
 from cluster.raft.delays import ObservedDelays
 from cluster.runtime.clock import ManualClock
-from tests.helpers.group import accepted
+from tests.helpers.raft.group import accepted
 
 
 def keep_writing(group, seconds):

@@ -11,17 +11,17 @@ from cluster.providers.provider import LeaderTermContext
 from cluster.providers.remover import ExpiredDataRemover
 from cluster.security.node_key import NodeKey
 from swoosh.outcome import Code
-from tests.helpers.eviction import evict_all
-from tests.helpers.group import Group, accepted
-from tests.helpers.leading import Leading
-from tests.helpers.running import running
-from tests.helpers.stored_solo import StoredSolo
+from tests.helpers.common.running import running
+from tests.helpers.core.eviction import evict_all
+from tests.helpers.node.leading import Leading
+from tests.helpers.node.stored_solo import StoredSolo
+from tests.helpers.raft.group import Group, accepted
 
 
 @pytest.fixture
 def leader(monkeypatch):
     """A leader whose machine reads from a store."""
-    monkeypatch.setattr("tests.helpers.leading.Solo", lambda _, **options: StoredSolo(**options))
+    monkeypatch.setattr("tests.helpers.node.leading.Solo", lambda _, **options: StoredSolo(**options))
     leader = Leading(window_source="always_open")
     leader.machine, key = leader.solo.stored, NodeKey.from_private_key(leader.solo.keys["n1"])
     leader.leadership = LeaderTermContext(TERM, leader.machine, leader.clock, key, leader.submit)

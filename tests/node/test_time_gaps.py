@@ -8,7 +8,7 @@ from swoosh import log_time
 from swoosh.observed_time import GAPS_ACCEPTED_TRANSITION
 from swoosh.outcome import Refused
 from swoosh.proposal import DEFAULT_PROJECT
-from tests.helpers.group import Group, accepted
+from tests.helpers.raft.group import Group, accepted
 
 PERIOD = 10.0
 

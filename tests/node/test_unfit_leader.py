@@ -13,7 +13,7 @@ from cluster.providers.provider import LeaderTermContext
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code, Refused
 from swoosh.state import BootRegion, as_project
-from tests.helpers.group import Group, accepted
+from tests.helpers.raft.group import Group, accepted
 
 LIFE_MS = 600_000
 SOURCES = {"sources": ["ucxl://a"]}

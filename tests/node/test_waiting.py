@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from cluster import config
-from cluster.cli.bootstrapping import Bootstrapper, BootstrapRefused
+from cluster.cli.operations.bootstrapping import Bootstrapper, BootstrapRefused
 from cluster.http.listener import HttpListener
 from cluster.http.request import ListenerLimits
 from cluster.http.waiting_app import build_waiting_app
@@ -29,7 +29,7 @@ from cluster.storage.kv import RocksKeyValue
 from swoosh.client import Key
 from swoosh.client.transport import HttpReply
 from swoosh.errors import Malformed
-from tests.helpers.terminal import swoosh
+from tests.helpers.node.terminal import swoosh
 from tests.http.conftest import described
 
 CHART = config.packaged_chart()

@@ -9,7 +9,7 @@ import pytest
 from cluster.raft import skew
 from swoosh import log_time, wal
 from swoosh.outcome import Answer, Code, Unavailable
-from tests.helpers.group import Group, accepted
+from tests.helpers.raft.group import Group, accepted
 
 HOUR_US = 3_600_000_000
 AHEAD_US = 30_000_000

@@ -6,7 +6,7 @@ from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from swoosh import limits
 from swoosh.outcome import Accepted, Code
-from tests.helpers.charts import released_chart
+from tests.helpers.core.charts import released_chart
 from tests.properties.restriction_cases import add, build_world, submit
 from tests.properties.restriction_search import FORGE, TASK, World, move
 

@@ -20,8 +20,8 @@ from chaos.workload.steer import Move, agreement, await_window, drive, step
 from swoosh import wal
 from swoosh.chart import Chart, Transition, load_chart
 from swoosh.outcome import Accepted
-from tests.helpers.board_council import story_with
-from tests.helpers.walk import At, Edge, random_move, taken, walk
+from tests.helpers.core.board_council import story_with
+from tests.helpers.core.walk import At, Edge, random_move, taken, walk
 
 KINDS = list(product((1, 3), ("tidal", "backbeat", "always_open")))
 """The seats of the council, and the source of windows."""
@@ -188,7 +188,7 @@ def test_every_phase_and_transition_of_the_chart_is_reachable() -> None:
                 missed.difference_update(towards(at, rows[wanted[0]]))
             if not missed:
                 return
-    pytest.fail(f"the chart lists what cannot happen, or tests/helpers/walk.py lacks a move: {sorted(missed)}")
+    pytest.fail(f"the chart lists what cannot happen, or tests/helpers/core/walk.py lacks a move: {sorted(missed)}")
 
 
 @pytest.mark.extended

@@ -3,7 +3,7 @@
 import pytest
 
 from chaos.workload.solo import the_chart
-from tests.helpers.charts import released_chart
+from tests.helpers.core.charts import released_chart
 from tests.properties.restriction_cases import add, build_cases, build_world
 from tests.properties.restriction_search import move, read_table, search
 

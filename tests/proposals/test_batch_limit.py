@@ -8,7 +8,7 @@ from cluster.proposals import batch_limit
 from cluster.proposals.batch_limit import RUNNING_BYTES_MAX, WAITING_BYTES_MAX, ConcurrentBatchLimiter
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code
-from tests.helpers.running import turns
+from tests.helpers.common.running import turns
 
 HALF = RUNNING_BYTES_MAX // 2
 

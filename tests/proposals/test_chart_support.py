@@ -10,8 +10,8 @@ from cluster.raft import wire
 from cluster.raft.driver import Role
 from swoosh.outcome import Code, Refused, Unavailable
 from swoosh.state import as_project
-from tests.helpers.group import Group, NodeHost, accepted, activation, restart
-from tests.helpers.peer_members import hello
+from tests.helpers.raft.group import Group, NodeHost, accepted, activation, restart
+from tests.helpers.raft.peer_members import hello
 
 
 def with_other_build(group: Group, name: str) -> NodeHost:

@@ -13,7 +13,7 @@ from cluster.storage.kv import KeyValueBatch
 from swoosh.client import Key
 from swoosh.hashing import digest
 from swoosh.outcome import Answer, Code, Refused, Unavailable
-from tests.helpers.group import Group, NodeHost, accepted
+from tests.helpers.raft.group import Group, NodeHost, accepted
 
 
 def always(seconds: float) -> Callable[[], float]:

@@ -15,7 +15,7 @@ from swoosh.errors import CorruptDataError
 from swoosh.machine import StateOverlay
 from swoosh.outcome import Answer, Code, Refused
 from swoosh.reducer import Place
-from tests.helpers.group import Group, accepted
+from tests.helpers.raft.group import Group, accepted
 
 MOST = 2
 

@@ -38,7 +38,7 @@ from swoosh.hashing import digest
 from swoosh.machine import Applied
 from swoosh.outcome import Accepted, Answer, Code, FieldChange, Refused, Unavailable
 from swoosh.proposal import CLUSTER
-from tests.helpers.running import turns
+from tests.helpers.common.running import turns
 
 Done = Callable[[CommitResult, object], None]
 DECIDED_SECONDS = 20.0

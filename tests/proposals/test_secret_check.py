@@ -20,9 +20,9 @@ from cluster.storage.kv import ColumnFamily
 from swoosh import canonical, signing
 from swoosh.outcome import Answer, Code, FactAccepted, Refused
 from swoosh.proposal import CLUSTER
-from tests.helpers.group import Group, NodeHost, accepted
-from tests.helpers.leading import Leading
-from tests.helpers.secrets import CANARY
+from tests.helpers.common.secrets import CANARY
+from tests.helpers.node.leading import Leading
+from tests.helpers.raft.group import Group, NodeHost, accepted
 
 Logged = list[MutableMapping[str, Any]]
 

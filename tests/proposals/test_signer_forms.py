@@ -14,8 +14,8 @@ from swoosh import entry, signing
 from swoosh.entry import FactItem
 from swoosh.outcome import Accepted, FactAccepted, ItemOutcome, Refused
 from swoosh.principal import format_principal, parse_public_key
-from tests.helpers.electors import asked, cast
-from tests.helpers.spellings import spellings
+from tests.helpers.core.electors import asked, cast
+from tests.helpers.core.spellings import spellings
 from tests.providers.elections import elected
 
 

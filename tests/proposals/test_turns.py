@@ -13,8 +13,8 @@ from cluster.proposals.turns import TURN_TIMEOUT_SECONDS, TurnScheduler, may_nee
 from cluster.runtime.clock import ManualClock
 from swoosh.entry import Item
 from swoosh.outcome import Accepted, Answer, Refused
-from tests.helpers.group import Group, NodeHost
-from tests.helpers.running import turns
+from tests.helpers.common.running import turns
+from tests.helpers.raft.group import Group, NodeHost
 
 AGENTS = 12
 FAR = 1_000.0

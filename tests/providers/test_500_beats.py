@@ -27,7 +27,7 @@ from cluster.standins.backbeat import (
 )
 from swoosh.outcome import Refused
 from swoosh.wal import WalRecord
-from tests.helpers.band import BEATS, REPORTS, Band
+from tests.helpers.node.backbeat_node import BEATS, REPORTS, Band
 
 BEATS_PLAYED = 500
 BAD_LUCK = BackbeatSimulationSettings(jitter=0.6, loss=0.1, twice=0.1, disorder=0.1, tempo_every=8, restart_at=300)

@@ -31,9 +31,9 @@ from cluster.runtime.randomness import SeededEntropy
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
 from swoosh.outcome import FactAccepted
-from tests.helpers.leading import Leading
-from tests.helpers.running import turns
-from tests.helpers.secrets import CANARY
+from tests.helpers.common.running import turns
+from tests.helpers.common.secrets import CANARY
+from tests.helpers.node.leading import Leading
 
 AGAIN_S, LIFE_S = 30, 300
 LOOKS_S = 4 * POLL_SECONDS

@@ -21,7 +21,7 @@ from cluster.standins import backbeat as standin
 from cluster.standins.backbeat import BeatPhase
 from swoosh import facts, signing, windows
 from swoosh.facts import StoredFact
-from tests.helpers.band import CLAIMS, PACE_MS, REPORTS, Band
+from tests.helpers.node.backbeat_node import CLAIMS, PACE_MS, REPORTS, Band
 
 WINDOW, LATER = "a" * 32, "b" * 32
 BEAT_MS = 60_000

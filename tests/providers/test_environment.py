@@ -20,8 +20,8 @@ from cluster.providers.environment import (
 from cluster.runtime.randomness import SeededEntropy
 from swoosh.outcome import Code, build_not_admitted_response
 from swoosh.state import Asset
-from tests.helpers.leading import Leading
-from tests.helpers.receiver import ADDRESS, URL, Site, Way
+from tests.helpers.node.leading import Leading
+from tests.helpers.standins.receiver import ADDRESS, URL, Site, Way
 
 EVERY = 5.0
 LOST = build_not_admitted_response(Code.NO_LEADER, "not now")

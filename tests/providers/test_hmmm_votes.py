@@ -15,8 +15,8 @@ from swoosh.entry import ProposalItem
 from swoosh.errors import Malformed
 from swoosh.outcome import Accepted, Code, Refused, Unavailable, build_not_admitted_response
 from swoosh.quorum import APPROVE_MOTION, REELECT_MOTION, SubmittedVote
-from tests.helpers.electors import asked, cast, message
-from tests.helpers.leading import Leading
+from tests.helpers.core.electors import asked, cast, message
+from tests.helpers.node.leading import Leading
 from tests.providers.elections import elected
 
 

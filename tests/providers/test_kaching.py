@@ -40,8 +40,8 @@ from swoosh import canonical, facts, signing
 from swoosh.client.retry import parse_retry_after
 from swoosh.facts import StoredFact
 from swoosh.outcome import Code, build_not_admitted_response
-from tests.helpers.leading import Leading
-from tests.helpers.running import running
+from tests.helpers.common.running import running
+from tests.helpers.node.leading import Leading
 
 LIFE_MS = 60_000
 GRACE_MS = 30_000

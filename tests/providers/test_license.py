@@ -11,7 +11,7 @@ from chaos.workload.solo import TERM
 from cluster.providers.license import FACT_LIFETIME_MS, POLL_SECONDS, LicenseFileProvider
 from swoosh import canonical
 from swoosh.outcome import Code, Refused
-from tests.helpers.leading import Leading
+from tests.helpers.node.leading import Leading
 
 YEAR_MS = 365 * 24 * 3_600_000
 

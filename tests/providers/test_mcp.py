@@ -15,7 +15,7 @@ from cluster.providers.mcp_probe import McpProtocolError, McpServerInfo, ToolSer
 from swoosh import facts
 from swoosh.facts import StoredFact
 from swoosh.outcome import Code, Refused, build_not_admitted_response
-from tests.helpers.leading import Leading
+from tests.helpers.node.leading import Leading
 
 DWELL_S, LIFE_S, LOOK_S, STEP_S = 15, 600, 5, 0.25
 SERVER = ToolServerProbeSettings("search", "http://tools.example/mcp", interval=LOOK_S)

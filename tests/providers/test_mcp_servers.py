@@ -14,7 +14,7 @@ from cluster.providers.mcp_probe import (
     probe_tool_server,
 )
 from cluster.runtime.clock import SystemClock
-from tests.helpers.toolserver import of_era, search_server, serving
+from tests.helpers.standins.toolserver import of_era, search_server, serving
 
 CLOCK = SystemClock()
 

@@ -32,9 +32,9 @@ from swoosh import entry as log_entry
 from swoosh.entry import LogEntry, Note, OutboxDeliveredItem
 from swoosh.machine import Applied, Position
 from swoosh.proposal import CLUSTER
-from tests.helpers.leading import Leading
-from tests.helpers.running import turns
-from tests.helpers.secrets import nothing_redacted
+from tests.helpers.common.running import turns
+from tests.helpers.common.secrets import nothing_redacted
+from tests.helpers.node.leading import Leading
 
 URL = "http://sink.test/records"
 

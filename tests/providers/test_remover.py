@@ -12,8 +12,8 @@ from cluster.providers.remover import ExpiredDataRemover
 from cluster.runtime.clock import ManualClock
 from cluster.security.node_key import NodeKey
 from cluster.storage import archive
-from tests.helpers.running import running, turns
-from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
+from tests.helpers.common.running import running, turns
+from tests.helpers.node.stored_solo import PERIOD_MS, StoredSolo
 
 
 async def test_a_councils_finished_tasks_move_to_the_archive():

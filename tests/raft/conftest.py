@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from tests.helpers.peer_members import Member, Papers
-from tests.helpers.raft_group import QUICK, Cluster, OurHost
+from tests.helpers.raft.peer_members import Member, Papers
+from tests.helpers.raft.raft_group import QUICK, Cluster, OurHost
 
 Arrive = Callable[..., Awaitable[Member]]
 

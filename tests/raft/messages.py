@@ -4,7 +4,7 @@ import msgpack
 
 from cluster.raft import wire
 from cluster.raft.wire import RaftMessage
-from tests.helpers.raft_group import append
+from tests.helpers.raft.raft_group import append
 
 ENTRY = (b"\x00payload", 12, 3)
 SENTENCES: list[RaftMessage] = [

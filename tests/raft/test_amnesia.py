@@ -18,7 +18,7 @@ from cluster.raft.replica import RaftMember
 from cluster.raft.store_identities import PeerStoreTracker
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import ColumnFamily, KeyValueBatch
-from tests.helpers.raft_group import APPLIED, CALM, QUICK, Cluster, OurHost
+from tests.helpers.raft.raft_group import APPLIED, CALM, QUICK, Cluster, OurHost
 
 CAUGHT_UP = "it is trusted again once it has caught up"
 

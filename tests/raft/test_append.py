@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.helpers.raft_group import CALM, STAMP, Cluster, OurHost, append
+from tests.helpers.raft.raft_group import CALM, STAMP, Cluster, OurHost, append
 
 Entry = tuple[bytes, int, int]
 NO_OP: Entry = (b"\x01", 1, 0)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.raft.driver import CommitResult, NotLeader, Role
-from tests.helpers.raft_group import QUICK, Cluster, OurHost
+from tests.helpers.raft.raft_group import QUICK, Cluster, OurHost
 
 
 def silence(group: Cluster, host: OurHost) -> None:

@@ -12,7 +12,7 @@ from cluster.raft.driver import CommitResult, Role
 from cluster.raft.interfaces import ProposalCallback
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import ColumnFamily, KeyValueBatch
-from tests.helpers.raft_group import APPLIED, IDENTITY, QUICK, STAMP, Cluster, OurHost
+from tests.helpers.raft.raft_group import APPLIED, IDENTITY, QUICK, STAMP, Cluster, OurHost
 
 SECOND_US = 1_000_000
 

@@ -14,7 +14,7 @@ import pytest
 from cluster.raft.driver import CommitResult
 from cluster.raft.journal import decode_journal_meta
 from cluster.storage.kv import ColumnFamily
-from tests.helpers.raft_group import REJOINED, Cluster, OurHost
+from tests.helpers.raft.raft_group import REJOINED, Cluster, OurHost
 
 
 def revive(host: OurHost) -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.raft.driver import RaftTiming
 from cluster.runtime.exits import ExitCode
-from tests.helpers.raft_group import CALM, QUICK, Cluster, OurHost
+from tests.helpers.raft.raft_group import CALM, QUICK, Cluster, OurHost
 
 
 def kill_the_leader_of_a_lagging_group(seed: int) -> tuple[int, int]:

@@ -17,7 +17,7 @@ from cluster.runtime.randomness import SeededEntropy
 from cluster.storage.kv import ColumnFamily, DeleteOperation, KeyValueBatch, MemoryKeyValue, PutOperation
 from cluster.storage.sync_marker import MemorySyncMarker, SyncMark
 from swoosh.errors import CorruptDataError
-from tests.helpers.store_history import overwrite
+from tests.helpers.node.store_history import overwrite
 
 
 @pytest.fixture(autouse=True)

@@ -21,9 +21,9 @@ from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
 from cluster.security import tls
 from cluster.security.tls import PeerName
-from tests.helpers.name_server import NO_SUCH_NAME, serve_names
-from tests.helpers.peer_members import CLUSTER, Impostor, Member, Notes, Papers, hello
-from tests.helpers.raft_group import append
+from tests.helpers.raft.peer_members import CLUSTER, Impostor, Member, Notes, Papers, hello
+from tests.helpers.raft.raft_group import append
+from tests.helpers.standins.name_server import NO_SUCH_NAME, serve_names
 from tests.raft.conftest import Arrive
 
 

@@ -15,7 +15,7 @@ from cluster.raft.elections import CampaignPermission
 from cluster.raft.replica import Replica
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
-from tests.helpers.raft_group import CALM, QUICK, STAMP, Cluster, OurHost, append
+from tests.helpers.raft.raft_group import CALM, QUICK, STAMP, Cluster, OurHost, append
 
 # --- refused messages -------------------------------------------------------------------------------------------------
 

@@ -11,7 +11,7 @@ from aiohttp import web
 from cluster.network.peer_port import identify_peer
 from cluster.security import tls
 from cluster.security.tls import PeerName
-from tests.helpers.peer_members import CLUSTER, Member, Papers
+from tests.helpers.raft.peer_members import CLUSTER, Member, Papers
 from tests.raft.conftest import Arrive
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.raft.driver import RaftTiming
-from tests.helpers.raft_group import QUICK, Cluster, OurHost
+from tests.helpers.raft.raft_group import QUICK, Cluster, OurHost
 
 
 def test_a_quiet_group_says_little(group: Cluster, leader: OurHost) -> None:

@@ -11,7 +11,7 @@ import pytest
 from cluster.raft import journal
 from cluster.raft.driver import NoQuorum, NotLeader
 from cluster.raft.timeouts import RaftTiming
-from tests.helpers.raft_group import Cluster, OurHost
+from tests.helpers.raft.raft_group import Cluster, OurHost
 
 
 def soon(host: OurHost, seconds: float = 1.0) -> float:

@@ -16,7 +16,7 @@ from cluster.raft import slow_disk
 from cluster.raft.driver import CommitResult, Role
 from cluster.runtime.exits import ExitCode
 from cluster.storage.kv import ColumnFamily
-from tests.helpers.raft_group import APPLIED, QUICK, Cluster, OurHost
+from tests.helpers.raft.raft_group import APPLIED, QUICK, Cluster, OurHost
 
 
 def always(seconds: float) -> Callable[[], float]:

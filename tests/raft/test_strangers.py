@@ -15,7 +15,7 @@ from cluster.raft import wire
 from cluster.raft.transport import LinkRefusalReason
 from cluster.security import tls
 from cluster.security.tls import PeerName
-from tests.helpers.peer_members import CLUSTER, Impostor, Member, Papers, hello
+from tests.helpers.raft.peer_members import CLUSTER, Impostor, Member, Papers, hello
 from tests.raft.conftest import Arrive
 from tests.raft.messages import FORBIDDEN, SENTENCES, document
 

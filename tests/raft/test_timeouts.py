@@ -9,7 +9,7 @@ from chaos.simulation.slow_spell import SlowMachines
 from cluster.raft.delays import RECENT_SECONDS
 from cluster.raft.timeouts import AdaptiveTimeouts, RaftTiming
 from cluster.runtime.clock import ManualClock
-from tests.helpers.raft_group import CALM, QUICK, Cluster
+from tests.helpers.raft.raft_group import CALM, QUICK, Cluster
 
 
 def observe(round_trips, *, times=3, leader=None, **configured):

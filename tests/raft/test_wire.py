@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from cluster.raft import wire
 from cluster.raft.wire import RaftMessage, WireError
-from tests.helpers.peer_members import hello
+from tests.helpers.raft.peer_members import hello
 from tests.raft.messages import FORBIDDEN, SENTENCES, document
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from cluster.network.outbound import PeerHttpClient, UnreachableError
 from cluster.security import tls
-from tests.helpers.event_loops import on_both_loops
-from tests.helpers.peer_members import CLUSTER, DEADLINE_SECONDS, Member, Papers
+from tests.helpers.common.event_loops import on_both_loops
+from tests.helpers.raft.peer_members import CLUSTER, DEADLINE_SECONDS, Member, Papers
 
 
 @on_both_loops

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.adapters.registry import KNOWN_AGENT_NAMES
-from tests.helpers.model import serving
+from tests.helpers.standins.model import serving
 from tests.real_agents.programs import furnish, has_only_loopback
 
 

@@ -12,8 +12,8 @@ import sys
 from pathlib import Path
 
 from chaos.scratch_user import TEST_TOOLS
-from tests.helpers.model import Call, Model
-from tests.helpers.scripted_claude import script
+from tests.helpers.standins.model import Call, Model
+from tests.helpers.standins.scripted_claude import script
 
 TOOLS = TEST_TOOLS
 PROGRAMS = {

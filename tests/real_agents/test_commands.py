@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from chaos.live import find_free_port
-from tests.helpers.model import INPUT_TOKENS, OUTPUT_TOKENS, Failure, Script
+from tests.helpers.standins.model import INPUT_TOKENS, OUTPUT_TOKENS, Failure, Script
 from tests.real_agents.programs import ACP, runs, subscribe, writes
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(400)]

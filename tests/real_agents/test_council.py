@@ -17,7 +17,7 @@ from cluster.agents.runner.background import GOAL_FILE
 from cluster.chaos.programs import SWOOSH_COMMAND
 from swoosh.client import Board, ClientError
 from swoosh.state import TaskState
-from tests.helpers.model import Script
+from tests.helpers.standins.model import Script
 from tests.real_agents.programs import PROGRAMS, TOOLS, link_program, runs, writes
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(900)]

@@ -10,8 +10,8 @@ from chaos.live import find_free_port
 from cluster.agents.local import records
 from cluster.agents.policy.plans.goals import NewGoal
 from cluster.agents.policy.plans.proposals import PROPOSAL_JSON_FILE
-from tests.helpers.model import Script
-from tests.helpers.page import Up
+from tests.helpers.standins.model import Script
+from tests.helpers.system.page import Up
 from tests.real_agents.programs import writes
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(400)]

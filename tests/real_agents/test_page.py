@@ -7,8 +7,8 @@ import pytest
 from playwright.async_api import async_playwright, expect
 
 from chaos.live.browser import CHROMIUM, launch
-from tests.helpers.model import Script
-from tests.helpers.page import SECONDS, Up, Watch, visit
+from tests.helpers.standins.model import Script
+from tests.helpers.system.page import SECONDS, Up, Watch, visit
 from tests.real_agents.programs import runs, writes
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(400)]

@@ -11,9 +11,9 @@ from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.network.ports import is_port_in_use
 from cluster.runtime.clock import SystemClock
 from swoosh.state import AttemptRole
-from tests.helpers.launching import job
-from tests.helpers.model import Call, Script
-from tests.helpers.workspaces import ADA, COMMIT, RULES, User
+from tests.helpers.agents.launching import job
+from tests.helpers.agents.workspaces import ADA, COMMIT, RULES, User
+from tests.helpers.standins.model import Call, Script
 from tests.real_agents.programs import runs
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(300)]

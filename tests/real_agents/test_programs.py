@@ -15,9 +15,9 @@ from cluster.agents.mcp.install import plan_mcp_install_changes
 from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.runtime.clock import SystemClock
 from swoosh.state import AttemptCause, AttemptRole
-from tests.helpers import recordings
-from tests.helpers.launching import Folder, job
-from tests.helpers.model import Failure, Script
+from tests.helpers.agents import recordings
+from tests.helpers.agents.launching import Folder, job
+from tests.helpers.standins.model import Failure, Script
 from tests.real_agents.programs import TOOLS, runs, subscribe, writes
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(300)]

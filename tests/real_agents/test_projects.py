@@ -12,8 +12,8 @@ import pytest
 
 from chaos.live import find_free_port
 from chaos.scratch_user import REAL_HOME
-from tests.helpers.model import Script
-from tests.helpers.web import served
+from tests.helpers.common.web import served
+from tests.helpers.standins.model import Script
 from tests.real_agents.package_source import package_source
 from tests.real_agents.programs import TOOLS, runs, writes
 

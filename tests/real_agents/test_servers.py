@@ -10,7 +10,7 @@ import pytest
 from chaos.live import BackgroundProgram, LiveCluster
 from swoosh.client import Board
 from swoosh.state import TaskState
-from tests.helpers.model import Script
+from tests.helpers.standins.model import Script
 from tests.real_agents.programs import runs
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(300)]

@@ -10,8 +10,8 @@ from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.runner.launcher import AgentProcessLauncher
 from cluster.runtime.clock import SystemClock
 from swoosh.state import AttemptCause, AttemptRole
-from tests.helpers.launching import Folder, entries, job, until
-from tests.helpers.model import CACHED_TOKENS, INPUT_TOKENS, OUTPUT_TOKENS, Failure, Script
+from tests.helpers.agents.launching import Folder, entries, job, until
+from tests.helpers.standins.model import CACHED_TOKENS, INPUT_TOKENS, OUTPUT_TOKENS, Failure, Script
 from tests.real_agents.programs import ACP, runs, subscribe, writes
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(300)]

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from chaos.live import LiveCluster, find_free_base_port
 from cluster.agents.receipts.registry import register_identity
-from cluster.cli.local_cluster import PEOPLE
+from cluster.cli.common.local_cluster import PEOPLE
 from cluster.directory.per_node_creation import Plan, create
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy

@@ -17,7 +17,7 @@ from pathlib import Path
 from chaos.live import LiveCluster
 from swoosh.client import Accepted
 from swoosh.proposal import CLUSTER
-from tests.helpers.retention_cluster import PROJECT, add_finished_tasks, removed, started
+from tests.helpers.system.retention_cluster import PROJECT, add_finished_tasks, removed, started
 from tests.released.board_maker import FORMAT, without_logs
 from tests.system.conftest import create
 

@@ -16,8 +16,8 @@ from cluster.storage.store import Store
 from swoosh import Machine
 from swoosh.client import Accepted, Board, Client, Ending, Key, Refused, Report
 from swoosh.state import BoardTask, Check, MergeQueue, TaskState, as_project
-from tests.helpers.archives import unpack
-from tests.helpers.terminal import typed
+from tests.helpers.common.archives import unpack
+from tests.helpers.node.terminal import typed
 from tests.released.samples import move, opened, restore
 
 HERE = Path(__file__).parent

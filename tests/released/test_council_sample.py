@@ -8,8 +8,8 @@ from click.testing import CliRunner
 
 from chaos.live import LiveCluster, find_free_base_port
 from cluster.cli import main
-from tests.helpers.archives import unpack
-from tests.helpers.terminal import typed
+from tests.helpers.common.archives import unpack
+from tests.helpers.node.terminal import typed
 from tests.released.council_maker import PROJECT, step
 from tests.released.samples import move
 

@@ -14,7 +14,7 @@ from cluster.integrity import earlier_state
 from cluster.integrity.earlier_state import PastStateQuery, ReconstructedState
 from cluster.storage.history import LogMark
 from swoosh import state
-from tests.helpers.archives import unpack
+from tests.helpers.common.archives import unpack
 
 SAMPLE = Path(__file__).with_name("history-1.tar.xz")
 CLUSTER_ID = "swoosh-a262caed6fa69d7a55eced3fe2c77792"

@@ -7,8 +7,8 @@ import pytest
 import swoosh
 from swoosh.client import Accepted, Client, Policy, Unknown
 from swoosh.client.transport import Entropy, Lost, NotSent, Reply, SystemEntropy
-from tests.helpers.script import KEY, LeapClock, Script, accepted, client
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
+from tests.helpers.standins.scripted_transport import KEY, LeapClock, Script, accepted, client
 
 
 @pytest.mark.parametrize("method", ["uuid", "generate_uuid"])

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from cluster.cli import main
 from cluster.storage.store import Store
-from tests.helpers.archives import unpack
+from tests.helpers.common.archives import unpack
 from tests.released.samples import opened, restore
 
 

@@ -11,9 +11,9 @@ import pytest
 import yaml
 
 from tests.docs.pages import FENCED
-from tests.helpers.desk import Desk
-from tests.helpers.source_tree import ROOT
-from tests.helpers.terminal import listening
+from tests.helpers.common.source_tree import ROOT
+from tests.helpers.node.terminal import listening
+from tests.helpers.node.unreplicated_node import Desk
 
 LINKS_ADDED_BY_RELEASE = {
     "0.2.0": (

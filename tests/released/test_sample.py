@@ -28,7 +28,7 @@ from swoosh import Machine, MemorySource, genesis, load_chart
 from swoosh.client import Accepted
 from swoosh.machine import Position
 from swoosh.proposal import CLUSTER
-from tests.helpers.archives import unpack
+from tests.helpers.common.archives import unpack
 from tests.released.samples import SAMPLES, move, opened, restore
 
 NODES = ("node-1", "node-2", "node-3")

@@ -6,7 +6,7 @@ from contextlib import contextmanager, nullcontext
 import pytest
 
 from cluster.runtime import system
-from tests.helpers.users import as_ordinary_user
+from tests.helpers.common.users import as_ordinary_user
 
 
 @contextmanager

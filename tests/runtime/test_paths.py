@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from cluster.runtime.paths import exists, glob, is_dir, is_file, is_symlink
-from tests.helpers.users import as_ordinary_user, closed_to_users, public_directory
+from tests.helpers.common.users import as_ordinary_user, closed_to_users, public_directory
 
 QUESTIONS = (exists, is_file, is_dir, is_symlink)
 

@@ -13,7 +13,7 @@ import pytest
 from cluster.runtime import exits
 from cluster.runtime.clock import ManualClock, WakeupSignal
 from cluster.runtime.exits import ExitCode
-from tests.helpers.running import turns
+from tests.helpers.common.running import turns
 
 
 @pytest.fixture(autouse=True)

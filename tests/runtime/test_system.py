@@ -15,7 +15,7 @@ from cluster.runtime import durable, system
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import lower_thread_priority, raise_open_file_limit
 from cluster.storage.kv import ColumnFamily, KeyValueBatch, RocksKeyValue
-from tests.helpers import macos
+from tests.helpers.standins import macos
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ import psutil
 import pytest
 
 from cluster.runtime import watchdog
-from tests.helpers import macos
+from tests.helpers.standins import macos
 
 PARENT = """
 import fcntl, os, subprocess, sys

@@ -11,8 +11,8 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from cluster.security import certificates, tls
 from cluster.security.tls import PeerName, PeerNameError, extract_peer_name
-from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers, write_node_certificates
-from tests.helpers.tls_handshake import handshake
+from tests.helpers.common.tls_handshake import handshake
+from tests.helpers.raft.peer_members import CLUSTER, VALIDITY, Papers, write_node_certificates
 
 
 @pytest.fixture(scope="module")

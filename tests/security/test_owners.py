@@ -10,8 +10,8 @@ import pytest
 
 from cluster.security import owners
 from cluster.security.secret_files import SecretError, SecretFileDecryptor
-from tests.helpers.terminal import swoosh
-from tests.helpers.users import NOBODY, as_ordinary_user, give_all, public_directory
+from tests.helpers.common.users import NOBODY, as_ordinary_user, give_all, public_directory
+from tests.helpers.node.terminal import swoosh
 
 
 @pytest.fixture

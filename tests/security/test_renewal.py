@@ -15,8 +15,8 @@ from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.security import certificates, tls
 from cluster.security.renewal import NodeCertificateReloader, load_credentials_with_retry
 from cluster.security.tls import NodeTlsCredentials, PeerName
-from tests.helpers.peer_members import CLUSTER, VALIDITY, Papers, write_node_certificates
-from tests.helpers.tls_handshake import handshake
+from tests.helpers.common.tls_handshake import handshake
+from tests.helpers.raft.peer_members import CLUSTER, VALIDITY, Papers, write_node_certificates
 
 DAY_US = 86_400_000_000
 

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from cluster.security import secret_files
 from cluster.security.secret_files import SecretError, SecretFileDecryptor, SecretString, write_private_file
-from tests.helpers.full_disk import full_disk
 from tests.helpers.needs import needs
+from tests.helpers.standins.full_disk import full_disk
 
 CANARY = b"canary-7f3a"
 needs_age = needs("age")

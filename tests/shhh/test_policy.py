@@ -7,7 +7,7 @@ import pytest
 from cluster.shhh.policy import BUILT_IN, BUILT_IN_RULES, FindingAction, decode_policy
 from cluster.shhh.scanner import Scanner
 from swoosh.errors import Malformed
-from tests.helpers.secrets import A20
+from tests.helpers.common.secrets import A20
 
 ACME = {"name": "acme-key", "severity": "medium", "patterns": ["acme_[A-Za-z0-9]{8,64}"], "tags": ["internal"]}
 SECRET = {**ACME, "tags": ["secret"]}

@@ -12,7 +12,7 @@ from cluster.shhh.policy import BUILT_IN, BUILT_IN_RULES, FindingAction, decode_
 from cluster.shhh.scanner import REDACTED_PLACEHOLDER, Scanner
 from swoosh import limits, principal
 from swoosh.hashing import digest
-from tests.helpers.secrets import A20, CANARY, JWT, NEGATIVE, OPENAI, POSITIVE, pem
+from tests.helpers.common.secrets import A20, CANARY, JWT, NEGATIVE, OPENAI, POSITIVE, pem
 
 SCANNER = Scanner(BUILT_IN)
 EXAMPLES = [(family, text) for family, texts in POSITIVE.items() for text in texts]

@@ -7,8 +7,8 @@ import pytest
 from cluster.shhh import tree
 from cluster.shhh.policy import BUILT_IN
 from cluster.shhh.scanner import Scanner
-from tests.helpers.secrets import OPENAI
-from tests.helpers.users import as_ordinary_user, closed_to_users, public_directory
+from tests.helpers.common.secrets import OPENAI
+from tests.helpers.common.users import as_ordinary_user, closed_to_users, public_directory
 
 SCANNER = Scanner(BUILT_IN)
 

@@ -9,7 +9,7 @@ from cluster.chaos.checker.history import Attempt, ProposalResponseKind
 from cluster.storage.kv import MemoryKeyValue
 from swoosh import wal
 from swoosh.outcome import Code
-from tests.helpers.stored_solo import StoredSolo
+from tests.helpers.node.stored_solo import StoredSolo
 
 PROJECT, KEY = "atlas", "twice"
 REMOVED_AT = 4.0

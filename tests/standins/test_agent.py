@@ -25,7 +25,7 @@ from cluster.standins.agent import (
     list_claimable_roles,
     map_url_paths_to_agent_ids,
 )
-from tests.helpers.whoosh import Fault, Whoosh, hangs_up, is_silent, is_well, says, whoosh
+from tests.helpers.standins.whoosh import Fault, Whoosh, hangs_up, is_silent, is_well, says, whoosh
 
 QUICK = AgentTimings(patience=0.3, pause=0.01, status_every=0.05, poll_every=0.02, work=0.01)
 SELDOM = 90.0

@@ -21,7 +21,7 @@ from cluster.standins.backbeat import (
     publish_beats,
     schedule_frames_and_reports,
 )
-from tests.helpers.broker import MemoryBroker
+from tests.helpers.standins.broker import MemoryBroker
 
 START_MS = 1_767_225_600_000
 SHARES = st.sampled_from([0.0, 0.2, 1.0])

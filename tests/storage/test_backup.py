@@ -18,7 +18,7 @@ from cluster.storage.snapshot_install import SnapshotFile, SnapshotOffer
 from swoosh.errors import CorruptDataError
 from swoosh.hashing import compute_file_digest
 from swoosh.snapshot import SnapshotManifest
-from tests.helpers.full_disk import full_disk
+from tests.helpers.standins.full_disk import full_disk
 
 FILES = {"000007.sst": b"rows" * 500, "CURRENT": b"MANIFEST-5", "000009.log": b""}
 HISTORY = {"0-0/state.gz": b"rows", "0-0/7-1760840625123456.gz": b"entries" * 200}

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.storage.charts import packaged_chart
 from swoosh.chart import load_chart, load_released_chart
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
 
 
 @pytest.mark.parametrize("path", sorted((ROOT / "swoosh/charts").iterdir()), ids=lambda path: path.stem)

@@ -33,7 +33,7 @@ from cluster.storage.kv import (
     RocksKeyValue,
     StoreMissing,
 )
-from tests.helpers.store_history import overwrite
+from tests.helpers.node.store_history import overwrite
 
 
 @pytest.fixture

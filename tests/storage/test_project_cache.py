@@ -19,10 +19,10 @@ from swoosh import entry
 from swoosh.errors import CorruptDataError
 from swoosh.project_cache import estimate_memory_bytes
 from swoosh.project_status import compute_project_status, does_task_affect_status
-from tests.helpers import board_council
-from tests.helpers.eviction import evict_all
-from tests.helpers.stored_solo import StoredSolo
-from tests.helpers.walk import At, walk
+from tests.helpers.core import board_council
+from tests.helpers.core.eviction import evict_all
+from tests.helpers.core.walk import At, walk
+from tests.helpers.node.stored_solo import StoredSolo
 
 CLOCK = ManualClock(0)
 

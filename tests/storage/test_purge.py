@@ -14,7 +14,7 @@ from cluster.storage import layout, purge
 from cluster.storage.history import History
 from cluster.storage.kv import MANIFEST_REPLACEMENT_BYTES, ColumnFamily, KeyValueBatch, RocksKeyValue
 from cluster.storage.purge import DiskErasurePurger, mark_directory_cleaned
-from tests.helpers.planted import PLANTED, files_with_it
+from tests.helpers.common.planted import PLANTED, files_with_it
 
 ERASED_AT = 40
 

@@ -14,7 +14,7 @@ from swoosh.machine import Machine, StateOverlay
 from swoosh.outcome import Code
 from swoosh.reducer import Place
 from swoosh.state import iter_changed_rows
-from tests.helpers.stored_solo import PERIOD_MS, StoredSolo
+from tests.helpers.node.stored_solo import PERIOD_MS, StoredSolo
 
 PLANTED = "hunter2"
 

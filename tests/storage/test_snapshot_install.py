@@ -26,7 +26,7 @@ from cluster.storage.store import Store
 from cluster.storage.sync_marker import FileSyncMarker, SyncMark
 from swoosh.errors import CorruptDataError
 from swoosh.snapshot import SnapshotManifest
-from tests.helpers.store_history import advance, create, dump, history, log, write_log
+from tests.helpers.node.store_history import advance, create, dump, history, log, write_log
 
 AT = 40
 OWN = 20

@@ -35,8 +35,8 @@ from swoosh import snapshot
 from swoosh.errors import CorruptDataError
 from swoosh.machine import Applied, Machine
 from swoosh.retention import RecordRemoval
-from tests.helpers.running import turns
-from tests.helpers.store_history import create, dump, history
+from tests.helpers.common.running import turns
+from tests.helpers.node.store_history import create, dump, history
 
 TURNS_MAX = 2_000
 

@@ -20,7 +20,7 @@ from swoosh.errors import CorruptDataError
 from swoosh.hlc import HLC
 from swoosh.machine import Applied, Machine, Position
 from swoosh.outcome import Code, Refused
-from tests.helpers.store_history import create, dump, history, overwrite, recorded
+from tests.helpers.node.store_history import create, dump, history, overwrite, recorded
 
 
 def everything(machine: Machine) -> dict[str, object]:

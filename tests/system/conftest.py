@@ -19,7 +19,7 @@ from chaos.live import BackgroundProgram, LiveCluster
 from cluster.chaos.programs import SWOOSH_COMMAND
 from cluster.runtime.children import PACKAGE_ROOT
 from swoosh.client import Accepted
-from tests.helpers.forked_commands import ForkServers
+from tests.helpers.system.forked_commands import ForkServers
 
 Found = Callable[..., LiveCluster]
 

@@ -17,7 +17,7 @@ from cluster.directory.opening import open_platform_directory
 from cluster.directory.platforms.platform import build_node_variables
 from cluster.directory.preparation import prepare_directory
 from cluster.runtime.clock import SystemClock
-from tests.helpers.terminal import run_command
+from tests.helpers.node.terminal import run_command
 
 
 class PlainPlatform:

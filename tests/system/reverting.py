@@ -12,9 +12,9 @@ from cluster.agents.revert.reverter import TaskReverter
 from cluster.agents.workspace.factory import WorkspaceFactory
 from swoosh.client import Client, Key
 from tests.cli.conftest import key_file
-from tests.helpers.desk import Desk
-from tests.helpers.merging import Story
-from tests.helpers.terminal import listening
+from tests.helpers.agents.merging import Story
+from tests.helpers.node.terminal import listening
+from tests.helpers.node.unreplicated_node import Desk
 
 SIGNERS = {"op": "operator", "alice": "agent", "bob": "operator", "pam": "proposer"}
 

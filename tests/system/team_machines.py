@@ -5,8 +5,8 @@ import urllib.error
 import urllib.request
 
 from chaos.live import BackgroundProgram
-from tests.helpers import scripted_claude
-from tests.helpers.loopback import swoosh_in
+from tests.helpers.standins import scripted_claude
+from tests.helpers.system.loopback import swoosh_in
 
 HOST = "127.0.0.2"
 

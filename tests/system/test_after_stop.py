@@ -10,8 +10,8 @@ from cluster.agents.connecting import are_own_nodes_stopped
 from cluster.agents.home import RepositoryHome
 from cluster.agents.names import is_file_locked_exclusively
 from cluster.chaos.programs import find_free_ports, is_listening
-from tests.helpers.gits import Repository
-from tests.helpers.machines import machine, until
+from tests.helpers.common.gits import Repository
+from tests.helpers.system.machines import machine, until
 
 __all__ = ["machine"]
 pytestmark = pytest.mark.timeout(400)

@@ -4,7 +4,7 @@ import pytest
 
 from chaos.live import find_free_port
 from tests.docs.sections import read_section_blocks
-from tests.helpers.machines import machine, until
+from tests.helpers.system.machines import machine, until
 
 __all__ = ["machine"]
 

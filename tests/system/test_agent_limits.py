@@ -6,8 +6,8 @@ from itertools import accumulate
 
 import pytest
 
-from tests.helpers import scripted_claude
 from tests.helpers.needs import needs, needs_linux
+from tests.helpers.standins import scripted_claude
 from tests.system.up_user import user
 
 __all__ = ["user"]

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.helpers.page import Up
+from tests.helpers.system.page import Up
 
 pytestmark = pytest.mark.system
 

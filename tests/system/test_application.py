@@ -12,9 +12,9 @@ import pytest
 
 from chaos.live import find_free_port
 from cluster.network.ports import is_port_in_use
-from tests.helpers import scripted_claude
-from tests.helpers.machines import until
-from tests.helpers.pseudo_terminal import Terminal
+from tests.helpers.standins import scripted_claude
+from tests.helpers.system.machines import until
+from tests.helpers.system.pseudo_terminal import Terminal
 from tests.system.up_user import user
 
 __all__ = ["user"]

@@ -18,8 +18,8 @@ from cluster.cli import main
 from swoosh.client import Board, Client, Key
 from swoosh.proposal import CLUSTER
 from swoosh.state import TaskRules
-from tests.helpers.gits import Repository
-from tests.helpers.merging import Story, sure
+from tests.helpers.agents.merging import Story, sure
+from tests.helpers.common.gits import Repository
 from tests.system.conftest import Found, Start
 from tests.system.task_states import all_are
 

@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
+from tests.helpers.common.source_tree import ROOT
 from tests.helpers.needs import needs
-from tests.helpers.source_tree import ROOT
 
 TINY_SIZES = {
     "bench": ("--rounds 1 --seconds 0.2 --pairs 2", "scaling.PROJECTS=100 warm_servers.WARM_UP_SECONDS=0.1"),

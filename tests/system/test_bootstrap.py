@@ -8,7 +8,7 @@ import pytest
 
 from chaos.live.plain_nodes import PlainNodes
 from cluster.chaos.programs import run_swoosh_checked, swoosh
-from tests.helpers.source_tree import ROOT
+from tests.helpers.common.source_tree import ROOT
 
 pytestmark = pytest.mark.timeout(300)
 

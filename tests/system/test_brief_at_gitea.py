@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.helpers.gitea import needs_gitea
-from tests.helpers.machines import machine, until
-from tests.helpers.runner_site import site
+from tests.helpers.system.gitea import needs_gitea
+from tests.helpers.system.machines import machine, until
+from tests.helpers.system.runner_cluster import site
 
 __all__ = ["machine", "site"]
 pytestmark = [needs_gitea, pytest.mark.timeout(900)]

@@ -11,7 +11,7 @@ import pytest
 from chaos.live import LiveCluster
 from cluster.storage.kv import ColumnFamily, RocksKeyValue
 from swoosh.client import Accepted, Client, Refused
-from tests.helpers.secrets import A20, CANARY
+from tests.helpers.common.secrets import A20, CANARY
 
 PROJECT = "canary"
 

@@ -17,7 +17,7 @@ from chaos.live import BackgroundProgram, LiveCluster
 from cluster.chaos.command_faults import run_fault_command
 from cluster.chaos.leftovers import NodeShellCommand
 from cluster.chaos.nodes import ObservedCluster
-from tests.helpers.scripts import until
+from tests.helpers.agents.scripts import until
 
 pytestmark = [pytest.mark.timeout(400), pytest.mark.fresh_processes]
 

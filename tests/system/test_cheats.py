@@ -14,7 +14,7 @@ import pytest
 from chaos.bench.agents_project import BATCHED, Project, task
 from cluster.agents.policy.submissions import findings
 from swoosh.state import TaskState
-from tests.helpers.gits import PERSON
+from tests.helpers.common.gits import PERSON
 from tests.helpers.needs import needs_linux
 
 pytestmark = [needs_linux, pytest.mark.extended, pytest.mark.timeout(1_500)]

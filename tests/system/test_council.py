@@ -10,8 +10,8 @@ import pytest
 
 from chaos.live import LiveCluster
 from tests.docs.sections import read_section_blocks
-from tests.helpers.loopback import swoosh_in
 from tests.helpers.needs import needs
+from tests.helpers.system.loopback import swoosh_in
 
 CLAIM, CERTIFY = read_section_blocks("councils.md", "Elect a council")
 EJECT = CERTIFY.replace("--project", "--motion eject:lead --project").rstrip() + " --reason 'gone for good'"

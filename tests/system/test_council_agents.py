@@ -10,8 +10,8 @@ from aiohttp.test_utils import TestServer
 
 from chaos.live import find_free_port
 from tests.docs.pages import blocks
-from tests.helpers.machines import Machine, machine, until
-from tests.helpers.secrets import pem
+from tests.helpers.common.secrets import pem
+from tests.helpers.system.machines import Machine, machine, until
 
 __all__ = ["machine"]
 pytestmark = pytest.mark.timeout(600)

@@ -8,9 +8,9 @@ import pytest
 
 from chaos.live import find_free_port
 from swoosh.task_ids import qualify_task_id_by_project
-from tests.helpers.gitea import needs_gitea, shared_gitea
-from tests.helpers.machines import machine, until
-from tests.helpers.pseudo_terminal import Terminal
+from tests.helpers.system.gitea import needs_gitea, shared_gitea
+from tests.helpers.system.machines import machine, until
+from tests.helpers.system.pseudo_terminal import Terminal
 
 __all__ = ["machine"]
 pytestmark = [needs_gitea, pytest.mark.extended, pytest.mark.timeout(600)]

@@ -17,7 +17,7 @@ from cluster.directory.licenses import read_license
 from cluster.directory.opening import open_platform_directory
 from cluster.network.license_gate import LICENSE_NO_END_MS
 from cluster.security import certificates
-from tests.helpers.terminal import run_command, swoosh
+from tests.helpers.node.terminal import run_command, swoosh
 from tests.system.plain_platform import PlainPlatform
 
 pytestmark = pytest.mark.timeout(600)

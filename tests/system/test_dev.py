@@ -13,11 +13,11 @@ import psutil
 import pytest
 
 from chaos.live import BackgroundProgram, find_free_base_port
-from tests.helpers.dev import READY, assert_pasted_lines_worked, lines_to_paste
-from tests.helpers.gits import Repository
-from tests.helpers.loopback import swoosh_in
+from tests.helpers.agents.scripts import until
+from tests.helpers.common.gits import Repository
 from tests.helpers.needs import needs
-from tests.helpers.scripts import until
+from tests.helpers.system.dev import READY, assert_pasted_lines_worked, lines_to_paste
+from tests.helpers.system.loopback import swoosh_in
 
 pytestmark = [needs("curl"), pytest.mark.timeout(600)]
 

@@ -16,12 +16,12 @@ import pytest
 
 from chaos.live import LiveCluster, swoosh
 from chaos.live.disk import wipe
-from cluster.cli.errors import UNKNOWN_OUTCOME_EXIT_CODE
+from cluster.cli.common.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.http.parameters import OPENAPI_FILE
 from swoosh.client import Accepted, Board, Client, Refused, Rejected
 from swoosh.client.answers import FactAccepted
-from tests.helpers.cleanup import FAILPOINTS
-from tests.helpers.planted import PLANTED, files_with_it, is_in
+from tests.helpers.common.planted import PLANTED, files_with_it, is_in
+from tests.helpers.node.cleanup import FAILPOINTS
 from tests.system.conftest import Found, create
 from tests.system.rejoining import REJOIN, replaced
 

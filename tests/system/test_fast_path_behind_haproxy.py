@@ -1,10 +1,10 @@
 """What the SDK sends through a real HAProxy with the committed configuration takes a node's fast path."""
 
 from chaos.live.outside import Haproxy
-from tests.helpers.desk import Desk
-from tests.helpers.fast_path import record_fast_requests, use_the_sdk
 from tests.helpers.needs import needs
-from tests.helpers.terminal import port_of
+from tests.helpers.node.fast_path import record_fast_requests, use_the_sdk
+from tests.helpers.node.terminal import port_of
+from tests.helpers.node.unreplicated_node import Desk
 
 pytestmark = needs("haproxy")
 

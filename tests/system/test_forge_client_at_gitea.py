@@ -7,7 +7,7 @@ import pytest
 from cluster.agents.forges.interface import ForgeError
 from cluster.agents.forges.policy.items import ForgeCheckState
 from cluster.agents.pull_requests.policy.checks import select_relevant_failed_checks
-from tests.helpers.gitea import GiteaRepository, Refused, shared_gitea
+from tests.helpers.system.gitea import GiteaRepository, Refused, shared_gitea
 
 pytestmark = pytest.mark.extended
 

@@ -8,9 +8,9 @@ from cluster.agents.policy.submissions.gate_rules import LARGE_FILE_BYTES
 from cluster.agents.workspace import gate_hooks
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import TaskRules
-from tests.helpers.gating import ADA, NO_UNTIDY, Story
+from tests.helpers.agents.gating import ADA, NO_UNTIDY, Story
 from tests.helpers.needs import needs, needs_linux
-from tests.helpers.scripted_claude import script
+from tests.helpers.standins.scripted_claude import script
 
 
 @pytest.fixture

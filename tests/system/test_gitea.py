@@ -13,10 +13,10 @@ import pytest
 
 from cluster.chaos.programs import find_free_base_port
 from cluster.runtime import system
-from tests.helpers.gitea import needs_gitea, shared_gitea
-from tests.helpers.machines import machine, until
 from tests.helpers.needs import needs, needs_linux
-from tests.helpers.scripted_claude import WORK, script
+from tests.helpers.standins.scripted_claude import WORK, script
+from tests.helpers.system.gitea import needs_gitea, shared_gitea
+from tests.helpers.system.machines import machine, until
 
 __all__ = ["machine"]
 pytestmark = [needs_linux, needs_gitea, needs("make", "bwrap"), pytest.mark.timeout(600), pytest.mark.fresh_processes]

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.helpers.gitea import Gitea, Refused, needs_gitea, shared_gitea
-from tests.helpers.machines import machine, until
 from tests.helpers.needs import needs, needs_linux
+from tests.helpers.system.gitea import Gitea, Refused, needs_gitea, shared_gitea
+from tests.helpers.system.machines import machine, until
 
 __all__ = ["machine"]
 pytestmark = [needs_linux, needs_gitea, needs("make", "bwrap"), pytest.mark.extended, pytest.mark.timeout(900)]

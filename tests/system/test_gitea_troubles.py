@@ -10,8 +10,8 @@ import threading
 import pytest
 
 from chaos.live import find_free_port
-from tests.helpers.gitea import needs_gitea, revoke, shared_gitea
-from tests.helpers.machines import machine, until
+from tests.helpers.system.gitea import needs_gitea, revoke, shared_gitea
+from tests.helpers.system.machines import machine, until
 
 __all__ = ["machine"]
 pytestmark = [needs_gitea, pytest.mark.timeout(600)]

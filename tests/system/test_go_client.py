@@ -8,8 +8,8 @@ import pytest
 
 from chaos.scratch_user import TEST_TOOLS
 from tests.docs.sections import read_section_blocks
+from tests.helpers.common.source_tree import ROOT
 from tests.helpers.needs import needs
-from tests.helpers.source_tree import ROOT
 
 PACKAGE = ROOT / "swoosh" / "client" / "go"
 OFFLINE = {"GOPROXY": "off", "GOTOOLCHAIN": "local", "CGO_ENABLED": "0"}

@@ -12,7 +12,7 @@ from chaos.live.tools import unpacked
 from cluster import config
 from cluster.chaos.programs import UnsupportedOnMachine, find_free_port
 from tests.helpers.needs import needs
-from tests.helpers.sealed import seal_for
+from tests.helpers.node.sealed import seal_for
 
 pytestmark = [needs("haproxy"), pytest.mark.extended, pytest.mark.timeout(300)]
 

@@ -12,9 +12,9 @@ from chaos.live import BackgroundProgram, LiveCluster, find_free_port
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Board, Client, Outcome
 from swoosh.state import TaskRules
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.gits import Repository
-from tests.helpers.signals import handles
+from tests.helpers.common.gits import Repository
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.system.signals import handles
 from tests.system.conftest import Start
 from tests.system.task_states import all_are
 

@@ -6,7 +6,7 @@ from cluster.agents.receipts.registry import read_identities
 from cluster.directory.platform_creation import STANDARD_KEYS
 from swoosh.client import Key
 from tests.docs.sections import read_section_blocks
-from tests.helpers.machines import machine
+from tests.helpers.system.machines import machine
 
 __all__ = ["machine"]
 

@@ -17,7 +17,7 @@ from chaos.live import LiveCluster
 from chaos.live.scripted import PROJECT, ScriptedProject, boot
 from cluster.standins.kaching import SEALED_SECRET_FILE_NAME
 from swoosh.client import Refused
-from tests.helpers.sealed import seal_for
+from tests.helpers.node.sealed import seal_for
 from tests.system.conftest import Found, Start
 
 

@@ -26,8 +26,8 @@ from cluster.agents.mcp import http as mcp_http
 from cluster.runtime.clock import SystemClock
 from swoosh import client as sdk
 from swoosh.state import BoardTask
-from tests.helpers.gits import Repository
-from tests.helpers.model import Call, Model, serving
+from tests.helpers.common.gits import Repository
+from tests.helpers.standins.model import Call, Model, serving
 
 SWOOSH = str(Path(sys.executable).parent / "swoosh")
 TOOLS = TEST_TOOLS / "node_modules" / ".bin"

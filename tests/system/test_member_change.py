@@ -17,7 +17,7 @@ from cluster.config.editing import set_toml_keys
 from cluster.runtime.children import PACKAGE_ROOT
 from cluster.security import certificates, secret_files
 from cluster.security.tls import PeerName
-from tests.helpers.caller_tls import Authority
+from tests.helpers.common.caller_tls import Authority
 from tests.helpers.needs import needs
 from tests.system.conftest import create
 

@@ -9,8 +9,8 @@ from cluster.agents.interfaces import RepositoryError
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status.queue_status import describe_check_outcome
 from cluster.config import packaged_chart
-from tests.helpers import worker_world
-from tests.helpers.merging import Story, sure
+from tests.helpers.agents import worker_world
+from tests.helpers.agents.merging import Story, sure
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from swoosh.state import TaskRules
-from tests.helpers.merging import Story
+from tests.helpers.agents.merging import Story
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import pytest
 
 from chaos.live import find_free_base_port, find_free_port
 from tests.docs.sections import read_section_blocks
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 from tests.system.plain_platform import PlainPlatform
 from tests.system.team_machines import HOST, Machine, status_of
 

@@ -22,9 +22,9 @@ from chaos.live.outside import NatsServer
 from cluster.network.outbound import UnreachableError
 from cluster.providers.broker import BrokerCredentials
 from cluster.providers.nats import NatsBroker
-from tests.helpers.band import BEATS
-from tests.helpers.name_server import serve_names
 from tests.helpers.needs import needs
+from tests.helpers.node.backbeat_node import BEATS
+from tests.helpers.standins.name_server import serve_names
 from tests.system.conftest import Start
 
 pytestmark = needs("nats-server")

@@ -8,7 +8,7 @@ import aiohttp
 
 from cluster.chaos.programs import BackgroundProgram
 from swoosh.client import Accepted
-from tests.helpers.issues import SECRETS, Issue, delivery
+from tests.helpers.standins.issues import SECRETS, Issue, delivery
 
 LISTS_MODULES = """
 import atexit, pathlib, sys

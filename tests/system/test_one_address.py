@@ -90,7 +90,7 @@ async def test_a_backup_goes_on_if_its_orders_first_reach_a_node_that_is_cut_off
 def test_loading_aiohttp_does_not_count_against_a_nodes_time_to_respond():
     program = """
 import asyncio, sys
-from cluster.cli import health_survey
+from cluster.cli.operations import health_survey
 
 async def get(*_, **__):
     sys.exit(0 if "aiohttp" in sys.modules else "the timeout runs, and aiohttp is not loaded")

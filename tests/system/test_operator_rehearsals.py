@@ -7,8 +7,8 @@ import pytest
 
 from chaos.live import BackgroundProgram, find_free_base_port
 from tests.docs.sections import read_section_blocks
-from tests.helpers.loopback import swoosh_in
 from tests.helpers.needs import needs
+from tests.helpers.system.loopback import swoosh_in
 
 DEADLINE = 300.0
 pytestmark = [pytest.mark.extended, pytest.mark.timeout(DEADLINE + 60)]

@@ -14,7 +14,7 @@ from aiohttp import web
 
 from chaos.live import LiveCluster
 from swoosh.client import Accepted, Client
-from tests.helpers.web import served
+from tests.helpers.common.web import served
 from tests.system.conftest import Found, create
 
 PROJECTS = ("apollo", "gemini")

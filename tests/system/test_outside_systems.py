@@ -9,8 +9,8 @@ from chaos.live.outside import NatsServer
 from chaos.live.servers import Authority, Sink, ToolServer
 from cluster.chaos.programs import LOOPBACK, SWOOSH_COMMAND, find_free_port
 from cluster.config import load_config
+from tests.helpers.common.web import served
 from tests.helpers.needs import needs
-from tests.helpers.web import served
 from tests.system.conftest import create
 
 PROVIDERS = {"archive", "backbeat", "bubble", "environment", "kaching", "mcp:search", "slurp"}

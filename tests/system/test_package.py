@@ -22,7 +22,7 @@ import pytest
 from chaos.live import BackgroundProgram, find_free_base_port
 from cluster.http.page import MANUAL_FILES
 from tests.docs.pages import read_programs
-from tests.helpers.source_tree import read_manifest
+from tests.helpers.common.source_tree import read_manifest
 from tests.system.conftest import Start
 
 ROOT = Path(__file__).resolve().parents[2]

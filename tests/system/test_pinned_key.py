@@ -13,7 +13,7 @@ import pytest
 
 from chaos.live import find_free_port
 from cluster.agents.local.invitation import InvitationToken
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 from tests.system.team_machines import HOST, Machine
 
 pytestmark = [pytest.mark.system, pytest.mark.extended, pytest.mark.timeout(600)]

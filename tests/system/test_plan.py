@@ -6,9 +6,9 @@ import json
 import pytest
 
 from cluster.agents.policy.plans.goals import NewGoal
-from tests.helpers import scripted_claude
-from tests.helpers.page import Up
-from tests.helpers.pseudo_terminal import Terminal
+from tests.helpers.standins import scripted_claude
+from tests.helpers.system.page import Up
+from tests.helpers.system.pseudo_terminal import Terminal
 
 GOAL = "Build a shop"
 NAME = NewGoal.from_text(GOAL).id

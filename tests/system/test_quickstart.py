@@ -17,9 +17,9 @@ import pytest
 
 from chaos.live import BackgroundProgram, find_free_base_port
 from tests.docs.sections import read_section
-from tests.helpers.dev import READY
-from tests.helpers.loopback import own_loopback, swoosh_in
 from tests.helpers.needs import needs
+from tests.helpers.system.dev import READY
+from tests.helpers.system.loopback import own_loopback, swoosh_in
 
 SECTION = read_section("start.md", "Your first cluster")
 BLOCK = re.compile(r"```(sh|text)\n(.*?)```", re.DOTALL)

@@ -18,11 +18,11 @@ import pytest
 
 from chaos.live import BackgroundProgram
 from tests.docs.pages import blocks
-from tests.helpers import scripted_claude
-from tests.helpers.dev import READY, assert_pasted_lines_worked, lines_to_paste
-from tests.helpers.gits import Repository
-from tests.helpers.loopback import own_loopback
+from tests.helpers.common.gits import Repository
 from tests.helpers.needs import needs
+from tests.helpers.standins import scripted_claude
+from tests.helpers.system.dev import READY, assert_pasted_lines_worked, lines_to_paste
+from tests.helpers.system.loopback import own_loopback
 
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).parent / "uv"

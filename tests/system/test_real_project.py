@@ -22,9 +22,9 @@ from chaos.live import LiveCluster
 from chaos.live.outside import DEPLOY
 from cluster.providers import role_profiles
 from cluster.worker.corpus import Corpus
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 from tests.helpers.needs import needs
-from tests.helpers.sealed import seal_for
+from tests.helpers.node.sealed import seal_for
 from tests.system.conftest import Found, Start
 
 PROJECT, AGENTS = "chorus.survey-12", 34

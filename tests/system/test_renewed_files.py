@@ -12,9 +12,9 @@ from chaos.live import LiveCluster
 from cluster.chaos.programs import run_swoosh_checked
 from swoosh.client import Key
 from swoosh.principal import NODE_ROLES
-from tests.helpers.policy_file import POLICY
-from tests.helpers.sealed import seal_for
-from tests.helpers.web import served
+from tests.helpers.common.web import served
+from tests.helpers.node.policy_file import POLICY
+from tests.helpers.node.sealed import seal_for
 from tests.system.conftest import Found, create
 
 

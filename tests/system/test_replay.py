@@ -7,7 +7,7 @@ import pytest
 from chaos import replay
 from cluster.chaos.programs import UnsupportedOnMachine
 from cluster.chaos.result import RunVerdict
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from chaos.live import LiveCluster
 from chaos.live.disk import wipe
 from swoosh.client import Accepted, Client, Key
 from swoosh.restore import RESTORE_INDEX_GAP
-from tests.helpers.archives import unpack
+from tests.helpers.common.archives import unpack
 from tests.released.samples import SAMPLES
 from tests.system.conftest import Found
 from tests.system.rejoining import REJOIN, replaced

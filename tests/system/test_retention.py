@@ -7,8 +7,8 @@ from functools import partial
 import pytest
 
 from chaos.live import swoosh
-from tests.helpers.retention_cluster import PROJECT, add_finished_tasks, removed, started
-from tests.helpers.terminal import typed
+from tests.helpers.node.terminal import typed
+from tests.helpers.system.retention_cluster import PROJECT, add_finished_tasks, removed, started
 from tests.system.conftest import create
 
 SHORT = ("retention", "set", "1s", "--allow-short", "--yes")

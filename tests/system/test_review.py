@@ -9,8 +9,8 @@ import pytest
 from cluster.chaos.programs import SWOOSH_COMMAND
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Choice, LineComment
-from tests.helpers.page import Up, accepted
-from tests.helpers.pseudo_terminal import Terminal
+from tests.helpers.system.page import Up, accepted
+from tests.helpers.system.pseudo_terminal import Terminal
 
 HOSTILE = "\x1b]0;pwned\x07\x1b[8m"
 EDITOR = """#!/bin/sh

@@ -18,7 +18,7 @@ from cluster.agents.policy.submissions.findings import get_passing_test_counts
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 from tests.helpers.needs import needs
 
 

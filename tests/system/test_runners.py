@@ -7,10 +7,10 @@ import signal
 
 import pytest
 
-from tests.helpers.gitea import needs_gitea, revoke
-from tests.helpers.machines import machine, until
-from tests.helpers.pseudo_terminal import Terminal
-from tests.helpers.runner_site import site
+from tests.helpers.system.gitea import needs_gitea, revoke
+from tests.helpers.system.machines import machine, until
+from tests.helpers.system.pseudo_terminal import Terminal
+from tests.helpers.system.runner_cluster import site
 
 __all__ = ["machine", "site"]
 pytestmark = [needs_gitea, pytest.mark.timeout(900)]

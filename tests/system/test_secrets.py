@@ -15,7 +15,7 @@ import pytest
 from chaos.live import LiveCluster
 from cluster import config
 from tests.helpers.needs import needs_linux
-from tests.helpers.sealed import seal_for
+from tests.helpers.node.sealed import seal_for
 from tests.system.conftest import Found
 
 pytestmark = pytest.mark.fresh_processes

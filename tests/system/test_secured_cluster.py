@@ -12,9 +12,9 @@ from chaos.live.browser import CHROMIUM, HEADLESS_SHELL, launch
 from chaos.live.outside import HAPROXY, Haproxy
 from cluster.directory.files import replace_file_keeping_owner
 from tests.docs.sections import read_section_blocks
-from tests.helpers.caller_tls import Authority
-from tests.helpers.machines import machine, until
+from tests.helpers.common.caller_tls import Authority
 from tests.helpers.needs import needs
+from tests.helpers.system.machines import machine, until
 
 __all__ = ["machine"]
 pytestmark = [needs("haproxy"), pytest.mark.timeout(600)]

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from chaos.live import find_free_base_port
-from tests.helpers.signals import handles
+from tests.helpers.system.signals import handles
 
 pytestmark = pytest.mark.fresh_processes
 

@@ -16,10 +16,10 @@ import pytest
 
 from chaos.live import BackgroundProgram
 from tests.docs.sections import read_section_blocks
-from tests.helpers import scripted_claude
-from tests.helpers.gits import Repository
-from tests.helpers.loopback import own_loopback
+from tests.helpers.common.gits import Repository
 from tests.helpers.needs import needs
+from tests.helpers.standins import scripted_claude
+from tests.helpers.system.loopback import own_loopback
 
 ROOT = Path(__file__).parents[2]
 (INSTALL,) = read_section_blocks("start.md", "Install")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.helpers.workspaces import COMMIT, RULES, inside, user
+from tests.helpers.agents.workspaces import COMMIT, RULES, inside, user
 
 __all__ = ["user"]
 

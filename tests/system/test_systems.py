@@ -9,8 +9,8 @@ import pytest
 
 from chaos.live import find_free_port, swoosh
 from cluster.network.ports import is_port_in_use
-from tests.helpers import macos
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
+from tests.helpers.standins import macos
 
 
 @pytest.mark.extended

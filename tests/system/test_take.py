@@ -11,7 +11,7 @@ import pytest
 
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.chaos.programs import SWOOSH_COMMAND
-from tests.helpers.terminal import typed
+from tests.helpers.node.terminal import typed
 from tests.system.reverting import revert, story
 
 __all__ = ["story"]

@@ -10,7 +10,7 @@ from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.tasks.revert import build_revert_source_field
 from cluster.agents.target_branch.policy.reset import describe_reset, format_backup_branch_name
 from cluster.agents.target_branch.reset import TargetResetter
-from tests.helpers.merging import Story, sure
+from tests.helpers.agents.merging import Story, sure
 
 
 @pytest.fixture

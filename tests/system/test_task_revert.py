@@ -7,8 +7,8 @@ import pytest
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status import task_wording
 from cluster.agents.revert.reverter import RevertState
-from tests.helpers.merging import sure
-from tests.helpers.terminal import typed
+from tests.helpers.agents.merging import sure
+from tests.helpers.node.terminal import typed
 from tests.system.reverting import revert, story
 
 __all__ = ["story"]

@@ -7,7 +7,7 @@ import pytest
 
 from chaos.live import find_free_port, swoosh
 from tests.docs.sections import read_section_blocks
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 from tests.system.team_machines import HOST, Machine, status_of
 
 pytestmark = pytest.mark.system

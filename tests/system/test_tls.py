@@ -12,11 +12,11 @@ import pytest
 from chaos.live import swoosh
 from chaos.live.outside import Haproxy
 from cluster import config
-from cluster.cli.replace_authority import CERTIFICATE_FILES
+from cluster.cli.operations.replace_authority import CERTIFICATE_FILES
 from cluster.directory.files import replace_file_keeping_owner
 from cluster.security import tls
 from swoosh.client import Accepted, Client
-from tests.helpers.caller_tls import Authority
+from tests.helpers.common.caller_tls import Authority
 from tests.helpers.needs import needs
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(400)]

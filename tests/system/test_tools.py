@@ -10,7 +10,7 @@ import pytest
 from chaos.live import BackgroundProgram, find_free_port
 from chaos.live.scripted import CONTENT, PROJECT, ScriptedProject, boot, ingest, seat
 from swoosh.client import Accepted, Refused
-from tests.helpers.sealed import seal_for
+from tests.helpers.node.sealed import seal_for
 from tests.system.conftest import Found, Start
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -28,7 +28,7 @@ async def test_a_council_is_ready_while_its_tools_match_their_pins(found: Found,
                 "\n[mcp]\ninterval_ms = 1000\n\n[mcp.servers.search]\n"
                 f'url = "http://127.0.0.1:{port}/mcp"\ntoken = "search.token.age"\n'
             )
-    command = (sys.executable, "-m", "tests.helpers.toolserver", "--port", port, "--token", TOKEN)
+    command = (sys.executable, "-m", "tests.helpers.standins.toolserver", "--port", port, "--token", TOKEN)
     server = start(BackgroundProgram(tmp_path / "server.log", *command, ports=[port], cwd=ROOT))
     cluster.start()
     project = ScriptedProject(cluster)

@@ -12,7 +12,7 @@ from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
 from swoosh.client import Accepted, Client
 from swoosh.client.transport import HttpReply, HttpTransport
-from tests.helpers.web import served
+from tests.helpers.common.web import served
 from tests.system.conftest import Found
 
 TRACE, PARENT = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"

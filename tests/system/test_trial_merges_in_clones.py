@@ -3,9 +3,9 @@
 import pytest
 
 from swoosh.state import TaskRules
+from tests.helpers.agents.trial_merges import merge, repository_of, sides
+from tests.helpers.agents.workspaces import COMMIT, user
 from tests.helpers.needs import needs, needs_linux
-from tests.helpers.trial_merges import merge, repository_of, sides
-from tests.helpers.workspaces import COMMIT, user
 
 __all__ = ["user"]
 pytestmark = pytest.mark.system

@@ -16,7 +16,7 @@ import pytest
 
 from chaos.live import BackgroundProgram, find_free_base_port, find_free_port, swoosh
 from cluster.agents.home import ClusterMembershipFile, find_repository_home
-from cluster.cli.local_cluster import PEOPLE, LocalServer
+from cluster.cli.common.local_cluster import PEOPLE, LocalServer
 from cluster.config import packaged_chart
 from cluster.directory.per_node_creation import Plan, create
 from cluster.runtime.clock import SystemClock
@@ -24,8 +24,8 @@ from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Key
 from swoosh.hlc import format_timestamp
 from swoosh.proposal import inputs_hash
-from tests.helpers.gits import Repository
-from tests.helpers.sealed import seal_for
+from tests.helpers.common.gits import Repository
+from tests.helpers.node.sealed import seal_for
 from tests.system.conftest import Found, Start
 
 PLAN = "- [ ] Write the parser {#parser}\n- [ ] Describe it {#docs after=parser}\n"

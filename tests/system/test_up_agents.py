@@ -15,10 +15,10 @@ from pathlib import Path
 import pytest
 
 from chaos.live import BackgroundProgram
-from tests.helpers import scripted_claude
 from tests.helpers.needs import needs, needs_linux
-from tests.helpers.pseudo_terminal import Terminal
-from tests.helpers.scripted_claude import WORK, script
+from tests.helpers.standins import scripted_claude
+from tests.helpers.standins.scripted_claude import WORK, script
+from tests.helpers.system.pseudo_terminal import Terminal
 from tests.system.up_user import SECONDS, user
 
 __all__ = ["user"]

@@ -21,8 +21,8 @@ from typing import Any, NamedTuple
 import pytest
 
 from chaos.live import BackgroundProgram, find_free_port, is_port_free
-from tests.helpers.loopback import own_loopback
 from tests.helpers.needs import needs
+from tests.helpers.system.loopback import own_loopback
 
 pytestmark = needs("curl")
 

@@ -6,8 +6,8 @@ import aiohttp
 import pytest
 
 from chaos.live import find_free_port
-from tests.helpers.gitea import needs_gitea, shared_gitea
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
+from tests.helpers.system.gitea import needs_gitea, shared_gitea
 
 OPEN_ROUTES = 'anonymous = ["admin"]\nrate_per_minute = 0\n'
 SECRET = "a-secret-gitea-signs-with"

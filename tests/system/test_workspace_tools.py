@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.interfaces import SandboxMode
+from tests.helpers.agents.workspaces import COMMIT, RULES, User, attempt_to, inside, user
 from tests.helpers.needs import needs, needs_linux
-from tests.helpers.workspaces import COMMIT, RULES, User, attempt_to, inside, user
 
 __all__ = ["user"]
 ROOT = Path(__file__).parents[2]

@@ -12,9 +12,9 @@ from contextlib import suppress
 import pytest
 
 from chaos.live import find_free_port, swoosh
-from tests.helpers import scripted_claude
-from tests.helpers.gits import Repository
-from tests.helpers.scripted_claude import script
+from tests.helpers.common.gits import Repository
+from tests.helpers.standins import scripted_claude
+from tests.helpers.standins.scripted_claude import script
 
 PLAN = "- [ ] Write the parser {#parser}\n- [ ] Describe it {#docs after=parser}\n"
 SECONDS = 240

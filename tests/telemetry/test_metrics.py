@@ -7,7 +7,7 @@ from cluster.telemetry.metrics import Gauges, Metrics
 from swoosh.machine import Applied, Position
 from swoosh.outcome import Accepted, Code, GuardOutcome, Refused
 from swoosh.wal import WalRecord
-from tests.helpers.desk import CHART
+from tests.helpers.node.unreplicated_node import CHART
 
 GAUGES = Gauges(
     *("leader", 3, 10, 8, 5, 12, False, True, 1, True, True, 0.5),

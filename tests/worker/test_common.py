@@ -8,7 +8,17 @@ from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWa
 from swoosh.client import State
 from swoosh.client.transport import HttpReply, ResponseLost
 from swoosh.outcome import ADVICE, Code
-from tests.helpers.script import HEAD, LATER, Answer, Asked, LeapClock, Script, accepted, client, refused
+from tests.helpers.standins.scripted_transport import (
+    HEAD,
+    LATER,
+    Answer,
+    Asked,
+    LeapClock,
+    Script,
+    accepted,
+    client,
+    refused,
+)
 
 
 class World:

@@ -22,7 +22,7 @@ from cluster.worker.content import (
     parse_tree_entries,
 )
 from cluster.worker.corpus import ContentMissing, Corpus
-from tests.helpers.gits import Repository, git
+from tests.helpers.common.gits import Repository, git
 
 SCRIPT = Path(__file__).resolve().parents[2] / "docs" / "reference" / "content_hash.py"
 PATHS = st.binary(min_size=1, max_size=12).filter(lambda path: b"\0" not in path)

@@ -15,8 +15,8 @@ from cluster.worker.corpus import Corpus
 from cluster.worker.council import FolderEnvironmentWorker
 from cluster.worker.ingest import IngestionWorker
 from swoosh.outcome import Accepted
-from tests.helpers.gits import Repository, git
-from tests.helpers.worker_world import World, seen
+from tests.helpers.agents.worker_world import World, seen
+from tests.helpers.common.gits import Repository, git
 
 
 @pytest.fixture

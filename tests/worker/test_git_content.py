@@ -6,9 +6,9 @@ from cluster.agents.councils.interfaces import CommitMissing
 from cluster.agents.policy.text import get_secret_scanner
 from cluster.worker.git_content import GitContent
 from swoosh.state import TaskRules
-from tests.helpers.restrictions import OWN_POLICY, OWN_SECRET
-from tests.helpers.secrets import pem
-from tests.helpers.workspaces import User
+from tests.helpers.agents.workspaces import User
+from tests.helpers.common.secrets import pem
+from tests.helpers.core.restrictions import OWN_POLICY, OWN_SECRET
 
 
 async def test_the_hash_follows_the_files_and_a_key_is_found(tmp_path, monkeypatch):

@@ -19,9 +19,9 @@ from cluster.worker.repository import RepositoryLimits
 from swoosh.client import State
 from swoosh.commit_source import CommitSource
 from swoosh.outcome import Accepted
-from tests.helpers.gits import Repository, git
-from tests.helpers.restrictions import OWN_POLICY, OWN_SECRET
-from tests.helpers.worker_world import World, sdk, seen
+from tests.helpers.agents.worker_world import World, sdk, seen
+from tests.helpers.common.gits import Repository, git
+from tests.helpers.core.restrictions import OWN_POLICY, OWN_SECRET
 
 
 class Enough(Exception):

@@ -16,9 +16,9 @@ from swoosh import state
 from swoosh.client import State
 from swoosh.outcome import Accepted
 from swoosh.regions.environment import Allocation
-from tests.helpers.charts import released_chart
-from tests.helpers.script import LeapClock
-from tests.helpers.worker_world import World, seen
+from tests.helpers.agents.worker_world import World, seen
+from tests.helpers.core.charts import released_chart
+from tests.helpers.standins.scripted_transport import LeapClock
 
 WANTED = msgspec.convert({"assets": [{"name": name, "kind": "vm", "units": 1} for name in ("a", "b", "c")]}, Allocation)
 

@@ -15,7 +15,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from cluster.worker.receive import DirectoryAssetStore, FileRequestLedger, build_receiver_app
 from cluster.worker.receiver import EffectReceiver
-from tests.helpers.full_disk import sync_no_directories
+from tests.helpers.standins.full_disk import sync_no_directories
 from tests.worker.effects import DOWN, UP
 
 

@@ -11,7 +11,7 @@ from chaos.simulation.outside_systems import Ledger
 from cluster.runtime import exits
 from cluster.worker.receiver import EffectReceiver
 from swoosh.inputs import check_hashes
-from tests.helpers.receiver import Ground
+from tests.helpers.standins.receiver import Ground
 from tests.worker.effects import DOWN, UP
 
 

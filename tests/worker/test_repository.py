@@ -26,8 +26,8 @@ from cluster.worker.repository import (
     UnacceptableContent,
 )
 from swoosh.commit_source import CommitSource
-from tests.helpers.gits import Repository, git
-from tests.helpers.web import served
+from tests.helpers.common.gits import Repository, git
+from tests.helpers.common.web import served
 
 
 async def read(

@@ -16,7 +16,7 @@ from cluster.worker.run import ExecutionSettings, ExecutionWorker
 from swoosh.client import Client
 from swoosh.outcome import Accepted
 from swoosh.state import ProjectRegions
-from tests.helpers.worker_world import PROJECT, World, sdk, seen
+from tests.helpers.agents.worker_world import PROJECT, World, sdk, seen
 
 BRIEF = "- [ ] Lead it {#t1}\n- [ ] Build it {#t2}\n- [ ] Test it {#t3}\n"
 

@@ -15,8 +15,8 @@ from cluster.worker.corpus import Corpus
 from cluster.worker.ingest import IngestionWorker
 from cluster.worker.repository import RepositoryLimits
 from cluster.worker.run import ExecutionSettings, ExecutionWorker
-from tests.helpers.gits import Repository, git
-from tests.helpers.worker_world import Killed, World
+from tests.helpers.agents.worker_world import Killed, World
+from tests.helpers.common.gits import Repository, git
 
 BRIEF = "# Demo\n\n- [ ] Design it {#design}\n- [ ] Build it\n- [x] Wish for it\n- [ ] Test it\n"
 INGESTED = ["SOURCES_RESOLVED", "FETCHED", "VALIDATED", "INDEXED"]

@@ -27,7 +27,7 @@ from chaos.simulation.http import request_bytes
 from chaos.simulation.http_callers import ClientHttp
 from chaos.simulation.plan import Http, Plan, Step
 from chaos.simulation.run import RECOVERY_SECONDS, Result, Simulation
-from cluster.cli.bootstrapping import Bootstrapper, BootstrapRefused, BootstrapUnfinished
+from cluster.cli.operations.bootstrapping import Bootstrapper, BootstrapRefused, BootstrapUnfinished
 from cluster.node.waiting import BOOTSTRAP_PATH
 from cluster.runtime.randomness import SeededEntropy
 from cluster.storage.bootstrap import Bootstrap

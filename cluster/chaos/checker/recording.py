@@ -16,7 +16,7 @@ import msgspec
 
 from cluster.chaos.checker.agreement import NodeDump
 from cluster.chaos.checker.history import HistoryEvent
-from cluster.cli.member_transport import direct_to_node
+from cluster.cli.common.member_transport import direct_to_node
 from swoosh.client.tokens import (
     AuthorisedTransport,
     ReadCredential,

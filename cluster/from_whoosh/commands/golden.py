@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
-from cluster.cli.connection import parse_endpoint, token_option
-from cluster.cli.errors import exit_on_storage_error, run_async_command
-from cluster.cli.messages import exit_if_nothing_to_check, exit_with_error, print_message
-from cluster.cli.options import read_json_object, read_user_file
-from cluster.cli.output import print_table
+from cluster.cli.common.connection import parse_endpoint, token_option
+from cluster.cli.common.errors import exit_on_storage_error, run_async_command
+from cluster.cli.common.messages import exit_if_nothing_to_check, exit_with_error, print_message
+from cluster.cli.common.options import read_json_object, read_user_file
+from cluster.cli.common.output import print_table
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import is_dir
 from swoosh.client import retry

@@ -8,14 +8,14 @@ from typing import Any
 import click
 import msgspec
 
-from cluster.cli.connection import CommandConnection, add_connection_options
-from cluster.cli.errors import run_async_command
-from cluster.cli.messages import exit_with_error, print_message
-from cluster.cli.options import read_user_file
-from cluster.cli.output import print_json, print_table
-from cluster.cli.project_options import create_key_option
-from cluster.cli.propose import print_outcome_and_exit_on_failure, propose_cluster_wide_transition
-from cluster.cli.queries import fetch_active_chart
+from cluster.cli.common.connection import CommandConnection, add_connection_options
+from cluster.cli.common.errors import run_async_command
+from cluster.cli.common.messages import exit_with_error, print_message
+from cluster.cli.common.options import read_user_file
+from cluster.cli.common.output import print_json, print_table
+from cluster.cli.common.project_options import create_key_option
+from cluster.cli.common.queries import fetch_active_chart
+from cluster.cli.projects.propose import print_outcome_and_exit_on_failure, propose_cluster_wide_transition
 from cluster.from_whoosh.parts import WHOOSH_PARTS
 from cluster.from_whoosh.stop_signs import STOP_SIGN_SOURCES
 from swoosh.chart import parse_strict_yaml

@@ -22,8 +22,8 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.together import cancel_and_wait
 from swoosh import limits
 from swoosh.state import AttemptCause, AttemptRole, Usage
-from tests.helpers.acp_agent import block, serving
-from tests.helpers.launching import Folder, entries, job, until
+from tests.helpers.agents.launching import Folder, entries, job, until
+from tests.helpers.standins.acp_agent import block, serving
 
 
 class Skipping(SystemClock):

@@ -22,9 +22,9 @@ from cluster.agents.adapters.structured import EXIT_WAIT_MS_MAX, REPLY_CHARS_MAX
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from swoosh.state import AttemptCause, AttemptRole, Usage
-from tests.helpers import recordings
-from tests.helpers.launching import job
-from tests.helpers.zones import local_zone
+from tests.helpers.agents import recordings
+from tests.helpers.agents.launching import job
+from tests.helpers.common.zones import local_zone
 
 NOW = 1_760_000_000_000
 GOOD, BAD, SILENT = (

@@ -10,8 +10,8 @@ from cluster.agents.adapters.resets import parse_reset_time
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.runs import CommandEndCause, CommandExit
 from swoosh.state import AttemptCause
-from tests.helpers.launching import job
-from tests.helpers.zones import local_zone
+from tests.helpers.agents.launching import job
+from tests.helpers.common.zones import local_zone
 
 
 def ms(moment):

@@ -23,7 +23,7 @@ from cluster.agents.changes.rows import build_diff_sections, build_diff_sides
 from cluster.agents.home import RepositoryHome
 from cluster.agents.interfaces import RepositoryError
 from swoosh.state import Attempt, BoardTask, LineComment, PastVerdict, TaskRules
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 
 pytestmark = pytest.mark.system
 

@@ -12,8 +12,8 @@ from cluster.agents.checks.running import run_check
 from cluster.agents.interfaces import SandboxMode
 from swoosh.hashing import compute_file_digest
 from swoosh.state import TaskRules
+from tests.helpers.agents.workspaces import COMMIT, user
 from tests.helpers.needs import needs
-from tests.helpers.workspaces import COMMIT, user
 
 __all__ = ["user"]
 

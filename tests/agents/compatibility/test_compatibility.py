@@ -9,8 +9,8 @@ from cluster.agents.policy.plans.model import PlanError
 from cluster.agents.policy.refusals import is_refused_by_old_statechart
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import ConflictSource, Unpushed, Usage
-from tests.helpers.merging import sure
-from tests.helpers.virtual_team import on_virtual_time
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.virtual_team import on_virtual_time
 
 WORK = "1" * 40
 

@@ -25,8 +25,8 @@ from cluster.agents.runner import background, brief_prompts, planning_prompt, pr
 from swoosh.briefs import VERIFIER_LABEL
 from swoosh.outcome import Accepted
 from swoosh.regions.board.removal import iter_removable_tasks
-from tests.helpers.board_council import SEATS, BoardCouncilStory, commit_of
-from tests.helpers.secrets import pem
+from tests.helpers.common.secrets import pem
+from tests.helpers.core.board_council import SEATS, BoardCouncilStory, commit_of
 
 TEXT = "Export the **orders**.\nImport them\nagain. Send nothing to Tromso."
 EXPORT = {"id": "out", "text": "It exports", "quote": "Export the orders."}

@@ -13,13 +13,13 @@ from cluster.agents.local.plan_checkout import GitPlanFiles
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.policy.plans.goals import NewGoal
 from cluster.agents.runner import prompts
-from cluster.cli.up import up
+from cluster.cli.agents.up import up
 from cluster.runtime.clock import SystemClock
 from cluster.worker.planning import plan_project_brief
-from tests.helpers.board_council import commit_of
-from tests.helpers.gits import Repository
-from tests.helpers.secrets import pem
-from tests.helpers.story_board import Killed, StoryBoard
+from tests.helpers.agents.solo_client import Killed, StoryBoard
+from tests.helpers.common.gits import Repository
+from tests.helpers.common.secrets import pem
+from tests.helpers.core.board_council import commit_of
 
 PROSE = "# Export\n\nWrite XML.\n\n## Acceptance criteria\n\n- [ ] No new dependencies\n"
 

@@ -17,8 +17,8 @@ from cluster.runtime.clock import SystemClock
 from swoosh import limits, outcome
 from swoosh.client import Accepted, Board, Refused
 from swoosh.hashing import digest
-from tests.helpers.board_council import BoardCouncilStory, commit_of
-from tests.helpers.secrets import BASE64_LINE, pem
+from tests.helpers.common.secrets import BASE64_LINE, pem
+from tests.helpers.core.board_council import BoardCouncilStory, commit_of
 
 
 class Project(BoardCouncilStory, SystemClock):

@@ -13,10 +13,10 @@ from cluster.agents.interfaces import SandboxMode
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
-from tests.helpers import scripted_claude
-from tests.helpers.merging import sure
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.scripts import Story, until
 from tests.helpers.needs import needs, needs_linux
-from tests.helpers.scripts import Story, until
+from tests.helpers.standins import scripted_claude
 
 pytestmark = pytest.mark.system
 

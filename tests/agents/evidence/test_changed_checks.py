@@ -10,8 +10,8 @@ from cluster.agents.evidence.policy.file_roles import is_single_test
 from cluster.agents.evidence.policy.scripts import trace_commands
 from cluster.agents.policy.ecosystems.model import ProjectFiles
 from swoosh.state import TaskRules
-from tests.helpers.scripted_claude import script
-from tests.helpers.workspaces import COMMIT, user
+from tests.helpers.agents.workspaces import COMMIT, user
+from tests.helpers.standins.scripted_claude import script
 
 __all__ = ["user"]
 

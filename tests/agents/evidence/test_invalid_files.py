@@ -7,8 +7,8 @@ from cluster.agents.evidence import invalid_files
 from cluster.agents.evidence.policy.comments import differs_only_in_comments
 from cluster.agents.policy.ecosystems.javascript import NPM
 from swoosh.state import TaskRules
-from tests.helpers.scripted_claude import script
-from tests.helpers.workspaces import COMMIT, user
+from tests.helpers.agents.workspaces import COMMIT, user
+from tests.helpers.standins.scripted_claude import script
 
 __all__ = ["user"]
 

@@ -13,9 +13,9 @@ from cluster.agents.policy.commits.change_trailer import SubmissionReference
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.reports.report import RunRecord, format_run_report
 from swoosh.state import TaskRules
-from tests.helpers.merging import sure
-from tests.helpers.rewriting import has_receipt, story
-from tests.helpers.worker_world import Killed
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.rewriting import has_receipt, story
+from tests.helpers.agents.worker_world import Killed
 
 __all__ = ["story"]
 

@@ -5,8 +5,8 @@ import pytest
 
 from chaos.simulation.agents import history_bugs as bugs
 from chaos.simulation.agents.truth import Guarantee
-from tests.helpers.random_history import RandomHistory, Violated
-from tests.helpers.rewriting import story
+from tests.helpers.agents.random_history import RandomHistory, Violated
+from tests.helpers.agents.rewriting import story
 
 __all__ = ["story"]
 

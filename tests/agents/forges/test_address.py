@@ -9,9 +9,9 @@ from cluster.agents.forges.registry import FORGES
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.providers.issue_settings import IssueSettings
 from swoosh.state import ForgeKind
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.forge_servers.server import reply_of
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
+from tests.helpers.standins.forge_servers.server import reply_of
 
 # kind, remote and --forge-api; then the API, the site and the repository.
 ADDRESSES = """

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.forges.policy.branch_rules import BranchRules, UnreadableRules
-from tests.helpers.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.github import GitHubServer
 
 
 @pytest.mark.parametrize(

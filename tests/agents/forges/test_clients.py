@@ -13,9 +13,9 @@ from cluster.agents.forges.registry import create_forge_client
 from cluster.agents.forges.transport import NoForgeResponse
 from cluster.runtime.clock import ManualClock
 from swoosh.state import ForgeKind
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.forge_servers.server import reply_of
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
+from tests.helpers.standins.forge_servers.server import reply_of
 
 both = pytest.mark.parametrize("make", [GitHubServer, GitLabServer])
 

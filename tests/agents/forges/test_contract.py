@@ -12,9 +12,9 @@ from cluster.agents.forges.policy.branch_rules import BranchRules, UnreadableRul
 from cluster.agents.forges.policy.items import ForgeCheckState, ForgeEventKind, ReviewKind
 from cluster.agents.forges.probing import detect_forge_address
 from swoosh.state import ForgeKind, PullState
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.gitea import PAGE_SIZE, shared_gitea
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
+from tests.helpers.system.gitea import PAGE_SIZE, shared_gitea
 
 BRANCH = "swoosh/tasks/one"
 

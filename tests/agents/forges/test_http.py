@@ -23,12 +23,12 @@ from cluster.agents.forges.registry import create_forge_client
 from cluster.agents.forges.transport import ForgeRequest, NoForgeResponse
 from cluster.runtime.clock import ManualClock
 from swoosh.client.proxies import find_environment_proxy
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.forge_servers.server import reply_of
+from tests.helpers.common.running import turns
+from tests.helpers.common.web import served
 from tests.helpers.needs import needs
-from tests.helpers.running import turns
-from tests.helpers.web import served
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
+from tests.helpers.standins.forge_servers.server import reply_of
 
 NOW = GitHubServer().now_ms // 1000
 

@@ -16,17 +16,17 @@ from cluster.agents.git.remote import RemoteAccessRefused
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.files import get_forge_settings_path
 from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions, set_up_forge_token
-from cluster.cli.queries import iter_project_rows
+from cluster.cli.common.queries import iter_project_rows
 from cluster.runtime import system
 from cluster.runtime.clock import SystemClock
 from cluster.worker.helper import ForgeAccess, Helper, HelperSettings, _SharedStreamBoard
 from swoosh.state import Delivery, ForgeKind
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
+from tests.helpers.agents.workspaces import attempt_to, inside, user
 from tests.helpers.needs import needs
-from tests.helpers.script import Script, client
-from tests.helpers.scripted_claude import script
-from tests.helpers.workspaces import attempt_to, inside, user
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
+from tests.helpers.standins.scripted_claude import script
+from tests.helpers.standins.scripted_transport import Script, client
 
 __all__ = ["user"]
 GITHUB, GITLAB, GITEA = ForgeKind

@@ -15,11 +15,11 @@ from cluster.agents.policy.tasks.source_issue import with_current_issue_url
 from cluster.agents.project_repository import ProjectRepository
 from cluster.runtime.clock import SystemClock
 from swoosh.state import RepositoryIdentity
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.gitea import shared_gitea
-from tests.helpers.gits import Repository
-from tests.helpers.story_board import StoryBoard
+from tests.helpers.agents.solo_client import StoryBoard
+from tests.helpers.common.gits import Repository
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
+from tests.helpers.system.gitea import shared_gitea
 
 
 class Clone:

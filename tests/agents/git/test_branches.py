@@ -15,7 +15,7 @@ from cluster.agents.git.remote import GitRemoteUnavailable
 from cluster.agents.home import find_repository_home
 from cluster.agents.local.project import read_repository_address
 from cluster.agents.workspace.resume import EarlierWork, choose_work_to_resume
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 
 
 class Story:

@@ -10,8 +10,8 @@ from cluster.agents.git.command import Git, GitError
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
 from cluster.agents.policy.changelogs.entries import apply_changelog_entries
+from tests.helpers.agents.workspaces import COMMIT, RULES, user
 from tests.helpers.needs import needs_linux
-from tests.helpers.workspaces import COMMIT, RULES, user
 
 pytestmark = needs_linux
 

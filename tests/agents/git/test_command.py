@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.git.command import TIMEOUT_SECONDS_BY_COMMAND, GitError, build_author_variables, run_git_in_folder
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 
 
 def stand_in(folder: Path, script: str) -> Path:

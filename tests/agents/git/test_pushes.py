@@ -22,14 +22,14 @@ from cluster.agents.runner.pusher import SubmissionPusher
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
-from tests.helpers import worker_world
-from tests.helpers.charts import released_chart
-from tests.helpers.gits import Repository
-from tests.helpers.merging import sure
-from tests.helpers.restrictions import OWN_POLICY, OWN_SECRET, pause, quarantine, revoke
-from tests.helpers.scripted_claude import script
-from tests.helpers.scripts import Story, until
-from tests.helpers.source_tree import ROOT
+from tests.helpers.agents import worker_world
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.scripts import Story, until
+from tests.helpers.common.gits import Repository
+from tests.helpers.common.source_tree import ROOT
+from tests.helpers.core.charts import released_chart
+from tests.helpers.core.restrictions import OWN_POLICY, OWN_SECRET, pause, quarantine, revoke
+from tests.helpers.standins.scripted_claude import script
 
 pytestmark = pytest.mark.system
 

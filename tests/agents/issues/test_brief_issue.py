@@ -3,8 +3,8 @@
 import pytest
 
 from cluster.worker.brief_issues import ClosedBriefSuspender
-from tests.helpers.brief_site import TEXT, BriefSite, CouncilBoard
-from tests.helpers.secrets import pem
+from tests.helpers.agents.brief_project import TEXT, BriefSite, CouncilBoard
+from tests.helpers.common.secrets import pem
 
 from_webhook = pytest.mark.parametrize("site", ["webhook"], indirect=True)
 

@@ -3,11 +3,11 @@
 import pytest
 
 from cluster.agents.issues.policy.brief_steering import PLAIN_REPLIES_MAX
-from tests.helpers.brief_site import TEXT, BriefSite
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.forge_servers.server import reply_of
-from tests.helpers.issue_site import Site
+from tests.helpers.agents.brief_project import TEXT, BriefSite
+from tests.helpers.agents.issue_project import Site
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
+from tests.helpers.standins.forge_servers.server import reply_of
 
 both_forges = pytest.mark.parametrize("site", [GitHubServer, GitLabServer], indirect=True)
 slow = pytest.mark.slow

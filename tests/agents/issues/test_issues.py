@@ -14,11 +14,11 @@ from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE
 from cluster.http.whoosh import issues
 from swoosh import limits
 from swoosh.state import MergeQueue, Runners
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.forge_servers.server import reply_of
-from tests.helpers.issue_site import COMMIT, MERGE, Site, followed, site
-from tests.helpers.restrictions import pause, quarantine
+from tests.helpers.agents.issue_project import COMMIT, MERGE, Site, followed, site
+from tests.helpers.core.restrictions import pause, quarantine
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
+from tests.helpers.standins.forge_servers.server import reply_of
 
 __all__ = ["followed", "site"]
 

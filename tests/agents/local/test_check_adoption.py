@@ -23,7 +23,7 @@ from cluster.agents.runner.access import format_access_prompt_paragraphs
 from cluster.agents.workspace.factory import WorkspaceFactory
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptRole, TaskRules
-from tests.helpers.merging import Story, sure
+from tests.helpers.agents.merging import Story, sure
 
 START = StartupDecision(ProjectRights.COLLEAGUE, StartupBoardOptions(), merges=True, tries_rules=True, finds_check=True)
 

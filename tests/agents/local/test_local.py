@@ -20,9 +20,9 @@ from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Board, Key
 from swoosh.state import Delivery
-from tests.helpers.scripted_claude import script
-from tests.helpers.scripts import until
-from tests.helpers.worker_world import PROJECT, World, sdk
+from tests.helpers.agents.scripts import until
+from tests.helpers.agents.worker_world import PROJECT, World, sdk
+from tests.helpers.standins.scripted_claude import script
 
 
 def test_workers_and_reviewers_with_the_same_command_share_a_launcher(tmp_path, monkeypatch):

@@ -16,10 +16,10 @@ from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.runtime.clock import ManualClock
 from swoosh.client import Accepted, Board, Unavailable
 from swoosh.client.transport import SystemClientEntropy
-from tests.helpers.charts import released_chart
-from tests.helpers.gits import Repository
-from tests.helpers.restrictions import quarantine
-from tests.helpers.worker_world import PROJECT, World, sdk
+from tests.helpers.agents.worker_world import PROJECT, World, sdk
+from tests.helpers.common.gits import Repository
+from tests.helpers.core.charts import released_chart
+from tests.helpers.core.restrictions import quarantine
 
 PLAN = "- [ ] Paint it red {#paint}\n- [ ] Feed the walrus {#walrus}\n- [ ] Watch the heron {#heron}\n"
 SHORTER = PLAN.replace("- [ ] Feed the walrus {#walrus}\n", "")

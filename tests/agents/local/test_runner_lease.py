@@ -18,7 +18,7 @@ from cluster.worker.helper_problems import HelperProblemReporter
 from swoosh.client import Board
 from swoosh.obstacles import list_obstacles
 from swoosh.state import AttemptCause
-from tests.helpers.worker_world import World, sdk
+from tests.helpers.agents.worker_world import World, sdk
 
 TOKEN = "plain-words-that-no-scanner-knows"
 

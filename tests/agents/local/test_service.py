@@ -16,14 +16,14 @@ from cluster.agents.local.up import UpOptions
 from cluster.agents.policy.rules import BoardRuleOptions
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.tool_caches import TOOL_CACHES_FOLDER_NAME
-from cluster.cli.service import install_service, remove_service
-from cluster.cli.up import up
+from cluster.cli.agents.service import install_service, remove_service
+from cluster.cli.agents.up import up
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Key
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, TaskRules
-from tests.helpers.gits import Repository
-from tests.helpers.scripted_claude import script
+from tests.helpers.common.gits import Repository
+from tests.helpers.standins.scripted_claude import script
 
 
 @pytest.fixture

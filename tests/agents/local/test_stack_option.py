@@ -7,9 +7,9 @@ import pytest
 
 from cluster.agents.local.delivery import apply_delivery_options
 from cluster.agents.local.forge_use import ForgeOptions
-from cluster.cli.up import up
+from cluster.cli.agents.up import up
 from swoosh.state import ForgeKind
-from tests.helpers.virtual_team import story
+from tests.helpers.agents.virtual_team import story
 
 
 async def stacks_after(team, *words):

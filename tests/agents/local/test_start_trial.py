@@ -15,8 +15,8 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, PlanOrigin, TaskRules
-from tests.helpers.gits import Repository
-from tests.helpers.scripted_claude import script
+from tests.helpers.common.gits import Repository
+from tests.helpers.standins.scripted_claude import script
 
 pytestmark = pytest.mark.system
 

@@ -9,7 +9,7 @@ from cluster.agents.local.trial_run import TrialProgress, run_trial
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 
 
 @pytest.fixture

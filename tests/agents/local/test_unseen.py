@@ -8,7 +8,7 @@ from cluster.agents.local.unseen import UncommittedFileFinder
 from cluster.agents.plans.reading import read_plan
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, PlanOrigin
-from tests.helpers.workspaces import RULES, user
+from tests.helpers.agents.workspaces import RULES, user
 
 __all__ = ["user"]
 

@@ -15,8 +15,8 @@ from cluster.agents.mcp.install import (
     InstallFileChange,
     plan_mcp_install_changes,
 )
-from tests.helpers.gits import Repository
-from tests.helpers.terminal import swoosh
+from tests.helpers.common.gits import Repository
+from tests.helpers.node.terminal import swoosh
 
 SERVER = '{"command": "swoosh", "args": ["mcp", "--name", "claude"]}'
 

@@ -18,7 +18,7 @@ from cluster.agents.mcp.server import build_mcp_server
 from cluster.agents.mcp.session import LazyMcpSession, join_project
 from cluster.agents.mcp.tools import McpTools
 from cluster.runtime.clock import SystemClock
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
 
 TOOLS = ["tasks", "claim", "progress", "done", "give_back", "review", "add_task"]
 

@@ -30,9 +30,9 @@ from swoosh.client import Board
 from swoosh.client.tasks import FinishedCheck
 from swoosh.outcome import Accepted
 from swoosh.state import Budget, TaskRules, Usage
-from tests.helpers.gits import Repository
-from tests.helpers.removal import remove_finished
-from tests.helpers.worker_world import PROJECT, World, sdk
+from tests.helpers.agents.worker_world import PROJECT, World, sdk
+from tests.helpers.common.gits import Repository
+from tests.helpers.core.removal import remove_finished
 
 pytestmark = pytest.mark.system
 

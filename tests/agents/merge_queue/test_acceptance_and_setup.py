@@ -3,8 +3,8 @@
 import pytest
 
 from cluster.agents.merging.recorded_checks import RETEST_SECONDS
-from tests.helpers.merging import Story, sure
-from tests.helpers.scripted_claude import script
+from tests.helpers.agents.merging import Story, sure
+from tests.helpers.standins.scripted_claude import script
 
 pytestmark = pytest.mark.system
 

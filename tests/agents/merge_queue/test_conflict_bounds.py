@@ -6,8 +6,8 @@ from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import WaitCause
-from tests.helpers.merging import sure
-from tests.helpers.virtual_team import on_virtual_time, story
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.virtual_team import on_virtual_time, story
 
 
 async def hand_in(team, name, base):

@@ -17,8 +17,8 @@ from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.store import RECEIPTS_REF
 from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.worker.helper import _SharedStreamBoard
-from tests.helpers.merging import Story, sure
-from tests.helpers.worker_world import PROJECT, Killed
+from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.worker_world import PROJECT, Killed
 
 pytestmark = pytest.mark.system
 

@@ -4,9 +4,9 @@ import pytest
 
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.policy.applications.migrations import find_migration_folder, list_unresolved_migration_holds
-from tests.helpers.merging import Story, sure
-from tests.helpers.virtual_team import story
-from tests.helpers.workspaces import COMMIT, RULES, user
+from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.virtual_team import story
+from tests.helpers.agents.workspaces import COMMIT, RULES, user
 
 __all__ = ["user"]
 

@@ -15,7 +15,7 @@ from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.commits.model import CommitterKind
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
-from tests.helpers import gits
+from tests.helpers.common import gits
 
 TARGET = "swoosh/merged"
 RULES = TaskRules(base="main", target=TARGET, check="test ! -e bug")

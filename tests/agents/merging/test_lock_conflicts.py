@@ -11,8 +11,8 @@ import pytest
 
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.merging.trial_merges import TrialMerger
+from tests.helpers.agents.workspaces import COMMIT, RULES, user
 from tests.helpers.needs import needs_linux
-from tests.helpers.workspaces import COMMIT, RULES, user
 
 __all__ = ["user"]
 

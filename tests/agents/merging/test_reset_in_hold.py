@@ -5,8 +5,8 @@ import pytest
 from cluster.agents.home import find_repository_home
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.target_branch.reset import TargetResetter
-from tests.helpers.restrictions import quarantine
-from tests.helpers.rewriting import story
+from tests.helpers.agents.rewriting import story
+from tests.helpers.core.restrictions import quarantine
 
 __all__ = ["story"]
 pytestmark = pytest.mark.slow

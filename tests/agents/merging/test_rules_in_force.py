@@ -7,9 +7,9 @@ from cluster.agents.policy.reports.report import RunRecord, build_run_report, fo
 from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.policy.text import get_secret_scanner
 from cluster.shhh.policy import decode_policy
-from tests.helpers.merging import Story, sure
-from tests.helpers.restrictions import OWN_POLICY, OWN_RULE, OWN_SECRET, pause, quarantine, revoke
-from tests.helpers.virtual_team import on_virtual_time
+from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.virtual_team import on_virtual_time
+from tests.helpers.core.restrictions import OWN_POLICY, OWN_RULE, OWN_SECRET, pause, quarantine, revoke
 
 WORK = {"schema.sql": f"-- {OWN_SECRET}\n"}
 

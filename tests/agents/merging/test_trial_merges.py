@@ -6,8 +6,8 @@ from cluster.agents.git.command import Git, GitError
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError
 from cluster.agents.merging.interfaces import MergeConflict
 from cluster.agents.policy.commits.model import CommitterKind
-from tests.helpers.trial_merges import merge, repository_of, sides
-from tests.helpers.workspaces import COMMIT, RULES, User, user
+from tests.helpers.agents.trial_merges import merge, repository_of, sides
+from tests.helpers.agents.workspaces import COMMIT, RULES, User, user
 
 __all__ = ["user"]
 

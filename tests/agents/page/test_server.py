@@ -29,10 +29,10 @@ from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Accepted, Board, Key
 from swoosh.client.transport import ResponseLost
 from swoosh.state import Budget, Choice, ProposedTask
-from tests.helpers.secrets import A20
-from tests.helpers.transcripts import write
-from tests.helpers.users import as_ordinary_user
-from tests.helpers.worker_world import PROJECT, World, sdk
+from tests.helpers.agents.transcripts import write
+from tests.helpers.agents.worker_world import PROJECT, World, sdk
+from tests.helpers.common.secrets import A20
+from tests.helpers.common.users import as_ordinary_user
 
 COMMIT, SECRET = "a" * 40, f"ghp_{A20}{A20[:16]}"
 

@@ -8,8 +8,8 @@ from cluster.agents.home import ClusterMembershipFile
 from cluster.agents.policy.scrubbing import SecretScrubber
 from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 from swoosh.client import Key
-from tests.helpers.private_keys import EC_KEY
-from tests.helpers.transcripts import GITHUB_TOKEN
+from tests.helpers.agents.transcripts import GITHUB_TOKEN
+from tests.helpers.common.private_keys import EC_KEY
 
 scrub = SecretScrubber().redact_secrets
 

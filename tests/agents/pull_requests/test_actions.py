@@ -1,9 +1,9 @@
-"""The actions that a person can send at a pull request. tests/cli/test_actions.py has the other ways."""
+"""The actions that a person can send at a pull request. tests/cli/agents/test_actions.py has the other ways."""
 
 from swoosh.client.tasks import Ending, Report
-from tests.helpers.merging import sure
-from tests.helpers.secrets import A20
-from tests.helpers.virtual_team import on_virtual_time
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.virtual_team import on_virtual_time
+from tests.helpers.common.secrets import A20
 
 TEXT, KEPT = f"Use ghp_{A20}{A20[:16]} there", "Use [REDACTED] there"
 

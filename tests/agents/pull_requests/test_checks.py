@@ -9,10 +9,10 @@ from cluster.agents.pull_requests.policy import blockers
 from cluster.agents.pull_requests.policy.checks import BaselineChecks, classify_unpassed_checks
 from swoosh import limits
 from swoosh.state import Delivery
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.merging import sure
-from tests.helpers.virtual_team import on_virtual_time, story
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.virtual_team import on_virtual_time, story
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
 
 FineGrained = type("FineGrained", (GitHubServer,), {"is_fine_grained": True})
 every_server = pytest.mark.parametrize("server", [GitHubServer, FineGrained, GitLabServer])

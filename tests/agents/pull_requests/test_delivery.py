@@ -5,11 +5,11 @@ import pytest
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Delivery
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.forge_servers.server import reply_of
-from tests.helpers.merging import sure
-from tests.helpers.virtual_team import on_virtual_time, story
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.virtual_team import on_virtual_time, story
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
+from tests.helpers.standins.forge_servers.server import reply_of
 
 HOUR = 3_600
 

@@ -8,8 +8,8 @@ from cluster.agents.policy.tasks.unmerged_dependencies import get_pull_request_c
 from cluster.agents.pull_requests.watcher import PullWatcher
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
 from swoosh.state import Delivery
-from tests.helpers.merging import sure
-from tests.helpers.virtual_team import on_virtual_time, story
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.virtual_team import on_virtual_time, story
 
 
 async def stack(team, files=None):

@@ -6,8 +6,8 @@ from chaos.simulation.agents.merge_repository import FakeMergeRepository
 from cluster.agents.git.remote import PushContentRefused, RemoteAccessRefused
 from cluster.agents.policy.reports.report import RunRecord, build_run_report, format_run_report
 from swoosh.state import Delivery
-from tests.helpers.merging import sure
-from tests.helpers.virtual_team import on_virtual_time, story
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.virtual_team import on_virtual_time, story
 
 PROTECTED = "branch is protected from force push"
 

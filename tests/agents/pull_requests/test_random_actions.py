@@ -10,9 +10,9 @@ from collections import Counter
 import pytest
 
 from swoosh.state import Delivery
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.virtual_team import on_virtual_time
+from tests.helpers.agents.virtual_team import on_virtual_time
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
 
 pytestmark = pytest.mark.slow
 

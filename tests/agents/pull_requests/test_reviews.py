@@ -15,9 +15,9 @@ from cluster.agents.forges.policy.items import (
 from cluster.agents.pull_requests.policy.feedback import PullDiscussion, collect_new_remarks
 from swoosh import limits
 from swoosh.state import BoardTask, HandledEvents
-from tests.helpers.forge_servers.github import GitHubServer
-from tests.helpers.forge_servers.gitlab import GitLabServer
-from tests.helpers.virtual_team import on_virtual_time
+from tests.helpers.agents.virtual_team import on_virtual_time
+from tests.helpers.standins.forge_servers.github import GitHubServer
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
 
 both = pytest.mark.parametrize("server", [GitHubServer, GitLabServer])
 TASK = BoardTask("Write the parser", 1)

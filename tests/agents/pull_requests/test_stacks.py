@@ -8,9 +8,9 @@ from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.revert.reverter import TaskReverter
 from cluster.agents.take.outstanding import read_work_missing_from_user_branch
 from cluster.agents.workspace.repository import GitRepository
-from tests.helpers.forge_team import LINES, plan, read, subjects, team
-from tests.helpers.merging import sure
-from tests.helpers.worker_world import PROJECT
+from tests.helpers.agents.forge_team import LINES, plan, read, subjects, team
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.worker_world import PROJECT
 
 __all__ = ["team"]
 

@@ -17,10 +17,10 @@ from cluster.agents.runner import prompts
 from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.agents.target_branch.reset import TargetResetter
 from swoosh.state import Delivery
-from tests.helpers.forge_team import LINES, read, team
-from tests.helpers.merging import sure
+from tests.helpers.agents.forge_team import LINES, read, team
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.worker_world import PROJECT
 from tests.helpers.needs import needs
-from tests.helpers.worker_world import PROJECT
 
 pytestmark = pytest.mark.system
 

@@ -13,9 +13,9 @@ from cluster.agents.receipts.change_format import sign_change_receipt
 from cluster.agents.receipts.history import read_audited_history
 from cluster.agents.receipts.store import ReceiptStore
 from cluster.agents.receipts.text import format_audit_report
-from tests.helpers.audits import audited
+from tests.helpers.agents.audits import audited
+from tests.helpers.agents.workspaces import COMMIT, user
 from tests.helpers.needs import needs_linux
-from tests.helpers.workspaces import COMMIT, user
 
 pytestmark = [needs_linux, pytest.mark.system]
 

@@ -11,7 +11,7 @@ from cluster.agents.runner.pool import AgentTurnOutcome, LocalAgentPool, PoolAge
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.together import cancel_and_wait
 from swoosh.state import AttemptRole
-from tests.helpers.worker_world import PROJECT, World, sdk
+from tests.helpers.agents.worker_world import PROJECT, World, sdk
 
 
 class Hasty(SystemClock):

@@ -19,8 +19,8 @@ from swoosh import state
 from swoosh.client.tasks import BoardSnapshot, Ending, Report
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Budget, TaskRules, Usage, Wait
-from tests.helpers.merging import sure
-from tests.helpers.worker_world import PROJECT, World, sdk
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.worker_world import PROJECT, World, sdk
 
 HOLDS = ("pause", "budget")
 CAUSES = {

@@ -17,8 +17,8 @@ from cluster.agents.transcripts import files
 from cluster.runtime.clock import SystemClock
 from swoosh.hashing import compute_file_digest
 from swoosh.state import AttemptCause, AttemptRole, Usage
-from tests.helpers import recordings
-from tests.helpers.launching import Folder, entries, job, until
+from tests.helpers.agents import recordings
+from tests.helpers.agents.launching import Folder, entries, job, until
 
 
 @pytest.fixture

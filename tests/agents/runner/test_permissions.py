@@ -18,10 +18,10 @@ from cluster.agents.runner.supervisor import WorkStopped
 from cluster.agents.workspace.sandbox import choose_sandbox_mode, get_default_sandbox_mode
 from cluster.runtime.clock import SystemClock
 from swoosh.state import Attempt, AttemptCause, BoardTask, Budget, Finding, FindingKind
-from tests.helpers.launching import Folder, job
+from tests.helpers.agents.launching import Folder, job
+from tests.helpers.agents.workspaces import COMMIT, user
 from tests.helpers.needs import needs
-from tests.helpers.scripted_claude import script
-from tests.helpers.workspaces import COMMIT, user
+from tests.helpers.standins.scripted_claude import script
 
 __all__ = ["user"]
 KEY = "dummy-0123456789-0123456789"

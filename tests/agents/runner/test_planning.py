@@ -16,8 +16,8 @@ from cluster.agents.policy.views.needs import BoardNeedsCollector, build_all_don
 from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.agents.runner.planning import CORRECTION_RUNS_MAX, PlanningAttempt
 from swoosh.state import ProposedTask
-from tests.helpers.merging import sure
-from tests.helpers.scripts import Story, until
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.scripts import Story, until
 
 GOAL = NewGoal.from_text("Build a shop\n\nIt sells tea.")
 CART = {"id": "cart", "title": "Cart", "acceptance": ["It adds up"]}

@@ -21,8 +21,8 @@ from swoosh.client import Accepted, Board, Refused, Unavailable, Unknown
 from swoosh.outcome import Code
 from swoosh.state import AttemptCause, AttemptRole, Budget, Usage
 from tests.agents.runner.pools import Taker, add, idle, new_world, running, takers
-from tests.helpers.scripts import until
-from tests.helpers.worker_world import PROJECT, sdk
+from tests.helpers.agents.scripts import until
+from tests.helpers.agents.worker_world import PROJECT, sdk
 
 
 async def test_the_agents_of_a_process_take_different_tasks():

@@ -12,10 +12,10 @@ from cluster.agents.runner.presence import keep_agents_announced
 from cluster.runtime.together import cancel_and_wait
 from swoosh.state import AttemptCause
 from tests.agents.runner.pools import idle, new_world, running, takers
-from tests.helpers import worker_world
-from tests.helpers.charts import released_chart
-from tests.helpers.merging import sure
-from tests.helpers.scripts import Story, until
+from tests.helpers.agents import worker_world
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.scripts import Story, until
+from tests.helpers.core.charts import released_chart
 
 WRITE = 'echo x > "$SWOOSH_TASK_ID"'
 

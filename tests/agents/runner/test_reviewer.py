@@ -12,9 +12,9 @@ from cluster.agents.runner.reviewer import Reviewer
 from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.state import TaskRules
-from tests.helpers.merging import sure
-from tests.helpers.scripts import Story, until
-from tests.helpers.worker_world import PROJECT, sdk
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.scripts import Story, until
+from tests.helpers.agents.worker_world import PROJECT, sdk
 
 pytestmark = pytest.mark.system
 

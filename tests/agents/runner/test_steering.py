@@ -14,9 +14,9 @@ from cluster.agents.runner.status import AgentActivity
 from cluster.config import packaged_chart
 from swoosh.hashing import compute_file_digest
 from swoosh.state import AgentInputRequest, AttemptCause, Budget, Choice, LineComment, Usage
-from tests.helpers import worker_world
-from tests.helpers.merging import sure
-from tests.helpers.scripts import Story, until
+from tests.helpers.agents import worker_world
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.scripts import Story, until
 
 pytestmark = pytest.mark.system
 

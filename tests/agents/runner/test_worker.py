@@ -19,9 +19,9 @@ from swoosh.client import Refused
 from swoosh.hashing import compute_file_digest
 from swoosh.outcome import Code
 from swoosh.state import TaskRules
-from tests.helpers import worker_world
-from tests.helpers.merging import sure
-from tests.helpers.scripts import Story, until
+from tests.helpers.agents import worker_world
+from tests.helpers.agents.merging import sure
+from tests.helpers.agents.scripts import Story, until
 
 pytestmark = pytest.mark.system
 

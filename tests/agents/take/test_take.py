@@ -15,9 +15,9 @@ from cluster.agents.take.destination import CheckoutUpdateInterrupted, Destinati
 from cluster.agents.take.taker import TakeOptions
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import Finding, TaskRules
-from tests.helpers.audits import audited
+from tests.helpers.agents.audits import audited
+from tests.helpers.agents.workspaces import COMMIT, user
 from tests.helpers.needs import needs
-from tests.helpers.workspaces import COMMIT, user
 
 pytestmark = pytest.mark.system
 

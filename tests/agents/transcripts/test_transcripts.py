@@ -23,8 +23,8 @@ from cluster.agents.transcripts.entries import TranscriptEntryKind
 from cluster.agents.transcripts.text import TranscriptFormatter
 from cluster.runtime.clock import ManualClock
 from swoosh.state import Usage
-from tests.helpers.private_keys import EC_KEY
-from tests.helpers.transcripts import GITHUB_TOKEN, entries_of, write
+from tests.helpers.agents.transcripts import GITHUB_TOKEN, entries_of, write
+from tests.helpers.common.private_keys import EC_KEY
 
 RECORDINGS = Path(__file__).parents[1] / "adapters" / "events"
 

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.adapters.registry import ADAPTERS_BY_NAME
-from tests.helpers.workspaces import ADA, COMMIT, RULES, inside, user
+from tests.helpers.agents.workspaces import ADA, COMMIT, RULES, inside, user
 
 __all__ = ["user"]
 

@@ -16,8 +16,8 @@ from cluster.agents.workspace import teardown
 from cluster.agents.workspace.agent_runs import AgentRunLock
 from cluster.agents.workspace.settings import WorkspaceOptions
 from cluster.runtime.clock import SystemClock
-from tests.helpers.launching import until
-from tests.helpers.workspaces import ADA, COMMIT, RULES, inside, user
+from tests.helpers.agents.launching import until
+from tests.helpers.agents.workspaces import ADA, COMMIT, RULES, inside, user
 
 __all__ = ["user"]
 CREATE, DROP = "mkdir ~/$DB_NAME", "rmdir ~/$DB_NAME"

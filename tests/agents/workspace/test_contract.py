@@ -23,7 +23,7 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
-from tests.helpers import gits
+from tests.helpers.common import gits
 
 RULES = TaskRules(base="main", target="swoosh/merged")
 FILES = {".gitignore": "data/\n", "story": "once\n"}

@@ -11,7 +11,7 @@ from cluster.agents.policy.submissions.gate_rules import (
     NOTHING_CHANGED_REFUSAL,
 )
 from cluster.agents.workspace import gate_facts
-from tests.helpers.gating import NO_UNTIDY, Story
+from tests.helpers.agents.gating import NO_UNTIDY, Story
 from tests.helpers.needs import needs_linux
 
 KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.workspace.sandbox import _list_secret_paths_for_key_file
-from tests.helpers.terminal import run_command
+from tests.helpers.node.terminal import run_command
 
 
 @pytest.mark.parametrize("options", [(), ("--for", "compose")])

@@ -20,9 +20,9 @@ from cluster.agents.workspace import prepared
 from cluster.agents.workspace.setup import build_setup_environment
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
+from tests.helpers.agents.workspaces import COMMIT, RULES, inside, user
 from tests.helpers.needs import needs_linux
-from tests.helpers.scripted_claude import script
-from tests.helpers.workspaces import COMMIT, RULES, inside, user
+from tests.helpers.standins.scripted_claude import script
 
 pytestmark = [needs_linux, pytest.mark.system]
 

@@ -7,7 +7,7 @@ import pytest
 
 from cluster.agents import names
 from cluster.agents.interfaces import RemoteUnavailable, RepositoryError, SetupFailed, Submission
-from tests.helpers.workspaces import ADA, BOB, COMMIT, RULES, inside, user
+from tests.helpers.agents.workspaces import ADA, BOB, COMMIT, RULES, inside, user
 
 pytestmark = pytest.mark.system
 

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.interfaces import GateRefusal
-from tests.helpers.workspaces import ADA, COMMIT, RULES, inside, user
+from tests.helpers.agents.workspaces import ADA, COMMIT, RULES, inside, user
 
 pytestmark = pytest.mark.system
 

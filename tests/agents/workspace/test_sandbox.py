@@ -16,10 +16,10 @@ from cluster.agents.local.background import hold_swoosh_up_lock
 from cluster.agents.local.moving import NewCluster, move_to_new_cluster
 from cluster.agents.page.address import load_or_create_token
 from cluster.agents.workspace.sandbox import choose_sandbox_mode
-from cluster.cli.local_cluster import LocalServer
+from cluster.cli.common.local_cluster import LocalServer
 from swoosh.client import Key
+from tests.helpers.agents.workspaces import ADA, BOB, COMMIT, RULES, attempt_to, inside, user
 from tests.helpers.needs import needs
-from tests.helpers.workspaces import ADA, BOB, COMMIT, RULES, attempt_to, inside, user
 
 __all__ = ["user"]
 pytestmark = needs("bwrap")

@@ -6,9 +6,9 @@ import pytest
 
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.workspace.saving import GIT_FOLDER_DAMAGED_MESSAGE, WORKSPACE_DELETED_MESSAGE
-from tests.helpers.full_disk import full_disk
+from tests.helpers.agents.workspaces import COMMIT, inside, user
 from tests.helpers.needs import needs_linux
-from tests.helpers.workspaces import COMMIT, inside, user
+from tests.helpers.standins.full_disk import full_disk
 
 pytestmark = [needs_linux, pytest.mark.system]
 

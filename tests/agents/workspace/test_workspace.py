@@ -12,11 +12,11 @@ from click.testing import CliRunner
 from cluster.agents.home import ClusterMembershipFile, find_repository_home
 from cluster.agents.interfaces import AgentIdentity, RepositoryError, SandboxMode, SetupFailed
 from cluster.agents.workspace import resources
-from cluster.cli.connection import add_endpoint_options
-from cluster.cli.project_options import create_key_option
+from cluster.cli.common.connection import add_endpoint_options
+from cluster.cli.common.project_options import create_key_option
 from swoosh.client import Key
 from swoosh.state import TaskRules
-from tests.helpers.workspaces import ADA, COMMIT, RULES, attempt_to, inside, user
+from tests.helpers.agents.workspaces import ADA, COMMIT, RULES, attempt_to, inside, user
 
 __all__ = ["user"]
 

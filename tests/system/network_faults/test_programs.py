@@ -20,9 +20,9 @@ from cluster.chaos.programs import SWOOSH_COMMAND, run_swoosh_checked
 from swoosh.client import Accepted, Board, Client, Key
 from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.state import TaskRules
-from tests.helpers.gits import Repository
+from tests.helpers.common.gits import Repository
+from tests.helpers.common.source_tree import ROOT
 from tests.helpers.needs import needs
-from tests.helpers.source_tree import ROOT
 from tests.system.network_faults.isolated import run_isolated_or_skip
 from tests.system.task_states import all_are
 

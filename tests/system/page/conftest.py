@@ -12,7 +12,7 @@ import pytest_asyncio
 from playwright.async_api import async_playwright, expect
 
 from chaos.live.browser import CHROMIUM, HEADLESS_SHELL, launch
-from tests.helpers.page import SECONDS, Up, Watch
+from tests.helpers.system.page import SECONDS, Up, Watch
 
 expect.set_options(timeout=SECONDS * 1000)
 

@@ -6,9 +6,9 @@ import re
 import pytest
 from playwright.async_api import expect
 
-from tests.helpers.node_page import COMMIT, MARKUP, WITHOUT_POLLING, BoardDesk, serving
-from tests.helpers.page import assert_accessible
-from tests.helpers.removal import remove_at_desk
+from tests.helpers.core.removal import remove_at_desk
+from tests.helpers.node.node_page import COMMIT, MARKUP, WITHOUT_POLLING, BoardDesk, serving
+from tests.helpers.system.page import assert_accessible
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

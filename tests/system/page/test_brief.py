@@ -6,8 +6,8 @@ import pytest
 from playwright.async_api import expect
 
 from cluster.agents.policy.plans.goals import NewGoal
-from tests.helpers import scripted_claude
-from tests.helpers.page import assert_accessible, visit
+from tests.helpers.standins import scripted_claude
+from tests.helpers.system.page import assert_accessible, visit
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 BRIEF = "# Orders\n\nIt lists. It sorts. It pays. It <b>refunds</b>.\n"

@@ -8,10 +8,10 @@ from cluster.agents.page.context import PageContext
 from cluster.agents.page.operator_page import serve_operator_page
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
-from tests.helpers.council_desk import CouncilDesk
-from tests.helpers.desk import KEYS
-from tests.helpers.node_page import MARKUP, serving
-from tests.helpers.page import assert_accessible
+from tests.helpers.node.council_node import CouncilDesk
+from tests.helpers.node.node_page import MARKUP, serving
+from tests.helpers.node.unreplicated_node import KEYS
+from tests.helpers.system.page import assert_accessible
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

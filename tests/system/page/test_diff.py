@@ -4,7 +4,7 @@ import pytest
 from playwright.async_api import expect
 
 from swoosh.state import LineComment
-from tests.helpers.page import Up, accepted, assert_accessible, visit
+from tests.helpers.system.page import Up, accepted, assert_accessible, visit
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

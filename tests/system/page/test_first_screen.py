@@ -9,8 +9,8 @@ from playwright.async_api import expect
 from chaos.live.browser import CHROMIUM
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Choice
-from tests.helpers.node_page import SET_HIDDEN
-from tests.helpers.page import SECONDS, accepted, assert_accessible, visit
+from tests.helpers.node.node_page import SET_HIDDEN
+from tests.helpers.system.page import SECONDS, accepted, assert_accessible, visit
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

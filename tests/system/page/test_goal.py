@@ -6,7 +6,7 @@ from playwright.async_api import expect
 from cluster.agents.policy.plans.goals import NewGoal
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import ProposedTask
-from tests.helpers.page import accepted, assert_accessible, visit
+from tests.helpers.system.page import accepted, assert_accessible, visit
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 GOAL = NewGoal.from_text("Build a shop").id

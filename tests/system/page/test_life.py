@@ -3,7 +3,7 @@
 import pytest
 from playwright.async_api import expect
 
-from tests.helpers.page import assert_accessible, visit
+from tests.helpers.system.page import assert_accessible, visit
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

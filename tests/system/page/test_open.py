@@ -7,11 +7,11 @@ import pytest
 from playwright.async_api import expect
 
 from cluster.agents.policy.plans.goals import NewGoal
-from tests.helpers.caller_tls import Authority
-from tests.helpers.gitea import needs_gitea
-from tests.helpers.machines import machine, until
-from tests.helpers.page import assert_accessible
-from tests.helpers.runner_site import site
+from tests.helpers.common.caller_tls import Authority
+from tests.helpers.system.gitea import needs_gitea
+from tests.helpers.system.machines import machine, until
+from tests.helpers.system.page import assert_accessible
+from tests.helpers.system.runner_cluster import site
 
 __all__ = ["machine", "site"]
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(600)]

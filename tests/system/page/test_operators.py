@@ -11,9 +11,9 @@ from playwright.async_api import expect
 from swoosh import state
 from swoosh.client import Accepted, Board, Draft, Refused
 from swoosh.machine import Applied, Machine, Position
-from tests.helpers.desk import CHART, Desk
-from tests.helpers.node_page import MARKUP, SET_HIDDEN, WITHOUT_POLLING, BoardDesk, serving
-from tests.helpers.page import accepted, assert_accessible
+from tests.helpers.node.node_page import MARKUP, SET_HIDDEN, WITHOUT_POLLING, BoardDesk, serving
+from tests.helpers.node.unreplicated_node import CHART, Desk
+from tests.helpers.system.page import accepted, assert_accessible
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 PROJECTS = 5_000

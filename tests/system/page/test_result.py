@@ -8,8 +8,8 @@ from playwright.async_api import expect
 
 from swoosh.client.tasks import Report
 from swoosh.state import EvidenceRun, Finding, Usage
-from tests.helpers.page import accepted, assert_accessible, visit
-from tests.helpers.pseudo_terminal import Terminal
+from tests.helpers.system.page import accepted, assert_accessible, visit
+from tests.helpers.system.pseudo_terminal import Terminal
 
 pytestmark = [pytest.mark.extended, pytest.mark.asyncio(loop_scope="module")]
 PLANTED = {

@@ -10,8 +10,8 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 from playwright.async_api import expect
 
-from tests.helpers import scripted_claude
-from tests.helpers.page import SECONDS, Up, accepted
+from tests.helpers.standins import scripted_claude
+from tests.helpers.system.page import SECONDS, Up, accepted
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -9,7 +9,7 @@ from playwright.async_api import expect
 
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Budget, Choice, Unpushed, Usage
-from tests.helpers.page import accepted, assert_accessible, visit
+from tests.helpers.system.page import accepted, assert_accessible, visit
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -24,8 +24,8 @@ from cluster.agents.transcripts import files
 from cluster.chaos.programs import SWOOSH_COMMAND
 from swoosh.client.tasks import Report
 from swoosh.state import AgentInputRequest, Choice
-from tests.helpers.page import accepted, assert_accessible, visit
-from tests.helpers.transcripts import GITHUB_TOKEN, write
+from tests.helpers.agents.transcripts import GITHUB_TOKEN, write
+from tests.helpers.system.page import accepted, assert_accessible, visit
 
 pytestmark = [pytest.mark.extended, pytest.mark.asyncio(loop_scope="module")]
 HOSTILE = (

@@ -13,7 +13,7 @@ from cluster.agents.councils.policy.cycle import (
 from cluster.agents.policy.scheduling import members, scheduler
 from swoosh import limits, submission, wal
 from swoosh.state import DEFAULT_PHASE_DURATION_MS, DeliveredWork
-from tests.helpers.board_council import BoardCouncilStory, commit_of, story_with
+from tests.helpers.core.board_council import BoardCouncilStory, commit_of, story_with
 
 TO_REVERB = ["CYCLE_REVIEW_OPENED", "CYCLE_WORK_ACCEPTED"]
 

@@ -7,7 +7,7 @@ from cluster.agents.councils.policy.seats import (
     SeatHeldOrClaimed,
     decide_seat_action,
 )
-from tests.helpers.board_council import BoardCouncilStory
+from tests.helpers.core.board_council import BoardCouncilStory
 
 
 def choose(story, name, role=None):

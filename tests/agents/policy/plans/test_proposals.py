@@ -18,8 +18,8 @@ from cluster.agents.policy.plans.proposals import (
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.regions.board.fields import check_task_ids
 from swoosh.state import BoardTask, ProposedTask, TaskRules
-from tests.helpers.board_council import BoardCouncilStory
-from tests.helpers.secrets import A20
+from tests.helpers.common.secrets import A20
+from tests.helpers.core.board_council import BoardCouncilStory
 
 BOARD = BoardSnapshot(TaskRules(), {"lexer": BoardTask("Lexer")})
 SECRET = f"ghp_{A20}{A20[:16]}"

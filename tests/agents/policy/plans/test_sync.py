@@ -17,8 +17,8 @@ from cluster.agents.policy.plans.sync_steps import (
 from swoosh import canonical, limits
 from swoosh.state import TASK_ORDER_SPACING
 from swoosh.task_ids import derive_task_id
-from tests.helpers.plan_sync import DONE, Desk, desk, empty, item, plan_of
-from tests.helpers.transcripts import GITHUB_TOKEN
+from tests.helpers.agents.plan_sync import DONE, Desk, desk, empty, item, plan_of
+from tests.helpers.agents.transcripts import GITHUB_TOKEN
 
 __all__ = ["desk", "empty"]
 

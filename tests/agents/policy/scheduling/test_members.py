@@ -7,7 +7,7 @@ import pytest
 from cluster.agents.policy.attempts import supervision
 from cluster.agents.policy.scheduling.members import REVIEW_TURN_TIMEOUT_MS
 from swoosh.state import Usage
-from tests.helpers.board_council import SEATS, story_with
+from tests.helpers.core.board_council import SEATS, story_with
 
 
 def reviewers_of(story, name):

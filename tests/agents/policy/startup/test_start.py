@@ -19,7 +19,7 @@ from cluster.agents.policy.startup.start import (
 from swoosh.client import Accepted, Board
 from swoosh.client.transport import SystemClientEntropy
 from swoosh.state import AnsweredQuestion, Budget, Delivery, TaskRules
-from tests.helpers.worker_world import PROJECT, World, sdk
+from tests.helpers.agents.worker_world import PROJECT, World, sdk
 
 STORED = {
     "base": "trunk",

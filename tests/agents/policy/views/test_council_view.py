@@ -11,7 +11,7 @@ from cluster.agents.policy.views.agents import build_agent_rows
 from cluster.agents.policy.views.council import build_council_view
 from cluster.agents.policy.views.needs import BoardNeedsCollector
 from cluster.agents.policy.views.source import AgentActivity, LocalAgent
-from tests.helpers.board_council import BoardCouncilStory, story_with
+from tests.helpers.core.board_council import BoardCouncilStory, story_with
 
 
 def needs_of(story):

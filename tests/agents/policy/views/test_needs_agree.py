@@ -24,8 +24,8 @@ from cluster.agents.policy.reports.report import RunRecord, build_run_report, fo
 from cluster.agents.policy.views.routes import select_view_builder
 from cluster.agents.policy.views.slices import run_without_pauses
 from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs, LocalAgent
-from cluster.cli import review
-from cluster.cli.summary import render_live_summary
+from cluster.cli.agents import review
+from cluster.cli.agents.summary import render_live_summary
 from swoosh import state
 from swoosh.client.tasks import FullBoardSnapshot
 from swoosh.state import (
@@ -135,7 +135,7 @@ def review_output(home, snapshot):
         patch.setattr(RepositoryHome, "is_swoosh_up_running", True)
         patch.setattr(review.ReviewSession, "fetch_full_board_snapshot", lambda _: snapshot)
         patch.setattr(review, "get_unix_time_ms", lambda: NOW)
-        patch.setattr("cluster.cli.plan_review.print_paged", print)
+        patch.setattr("cluster.cli.agents.plan_review.print_paged", print)
         patch.setattr("click.prompt", lambda *_: "s")
         review.ReviewSession(None, "atlas", SimpleNamespace(principal="key-user"), home).review_waiting_tasks()
     return output.getvalue()

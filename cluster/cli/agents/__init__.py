@@ -1,0 +1,1 @@
+"""Implements the commands that run coding agents on a repository."""

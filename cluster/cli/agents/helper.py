@@ -1,0 +1,126 @@
+"""Implements ``swoosh helper``, which uses ``cluster.worker.helper`` to merge work and serve councils for all
+projects.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+import click
+from msgspec import UnsetType
+
+from cluster.agents.interfaces import RepositoryError, SandboxMode
+from cluster.cli.agents.agent import check_timeout_option
+from cluster.cli.agents.agent_options import env_option, teardown_option
+from cluster.cli.agents.forge_options import create_forge_options_decorator
+from cluster.cli.common.command_key import KEY_FILE_META_KEY
+from cluster.cli.common.connection import CommandConnection, add_connection_options
+from cluster.cli.common.errors import run_async_command
+from cluster.cli.common.messages import exit_with_error, print_message
+from cluster.cli.common.project_options import create_key_option
+from cluster.cli.common.queries import iter_project_rows
+from cluster.runtime.clock import SystemClock
+from cluster.runtime.process import catch_stop_signals
+from cluster.runtime.together import run_until_first_ends
+from swoosh.client import ClientError, Key
+from swoosh.state import ForgeKind
+
+
+@click.command(epilog="Example: swoosh helper --endpoint http://swoosh.example:8080 --key helper.pem")
+@click.option(
+    "--project",
+    "projects",
+    multiple=True,
+    help="Serve only this project; repeatable. Default: all that have no runner.",
+)
+@click.option("--except", "excluded", multiple=True, hidden=True, help="For `swoosh dev`: the project of its sample.")
+@check_timeout_option
+@teardown_option
+@env_option
+@click.option(
+    "--sandbox",
+    type=click.Choice([mode.value for mode in SandboxMode]),
+    default=SandboxMode.OFF.value,
+    show_default=True,
+    help="Limit what each project's setup command and check can access; see docs/agents.md#the-sandbox.",
+)
+@click.option(
+    "--forge",
+    is_flag=True,
+    help="Take tasks from issues, and open pull requests instead of merging. See docs/forges.md.",
+)
+@click.option(
+    "--pull-requests",
+    "kind",
+    type=click.Choice([kind.value for kind in ForgeKind]),
+    help="Open pull requests at this kind of forge, but take no tasks from issues. Closing a pull request opens its "
+    "task again. Without --project or --forge-api, the token is sent to whatever host a project names.",
+)
+@create_forge_options_decorator()
+@create_key_option("A key with the role proposer:execution; for councils, proposer:*")
+@add_connection_options
+def helper(
+    connection: CommandConnection,
+    projects: tuple[str, ...],
+    excluded: tuple[str, ...],
+    check_timeout: float,
+    teardown: str | UnsetType | None,
+    variables: dict[str, str] | UnsetType,
+    sandbox: str,
+    forge: bool,
+    kind: str | None,
+    forge_token_file: Path | None,
+    forge_api: str | None,
+    key: Key,
+) -> None:
+    """Merge accepted work for all projects of a cluster, and serve their councils.
+
+    Run it beside a cluster on servers, to merge without a `swoosh up` for each project. This machine must reach the
+    projects' repositories. It runs each project's check, and thus code that agents wrote, with your rights unless
+    --sandbox limits them. See docs/deploy.md#the-helper.
+    """
+    from cluster.agents.credentials import FORGE_CREDENTIALS
+    from cluster.agents.forges.tokens import ForgeTokenMissing, TokenFinder, hide_forge_tokens
+    from cluster.agents.workspace.sandbox import choose_sandbox_mode
+    from cluster.agents.workspace.settings import WorkspaceOptions
+    from cluster.worker.helper import ForgeAccess, Helper, HelperSettings
+
+    if forge and kind:
+        raise click.UsageError(
+            "--forge opens pull requests too, and finds the kind of forge: leave out --pull-requests"
+        )
+    if not forge and (kind is None) != (forge_token_file is None):
+        raise click.UsageError("--pull-requests and --forge-token-file must be given together; or use --forge")
+    if forge:
+        hide_forge_tokens()
+    key_file = click.get_current_context().meta[KEY_FILE_META_KEY]
+    FORGE_CREDENTIALS.files.add(key_file.resolve())  # the sandbox hides it, so that no check can sign as the helper
+    tokens = TokenFinder(forge_token_file, SystemClock())
+    access = ForgeAccess(tokens, forge_api or None, ForgeKind(kind) if kind else None) if forge or kind else None
+
+    async def go() -> None:
+        if kind and not (forge_api or projects):
+            print_message(
+                "The token goes to whatever host a project names. To prevent that, name your forge with --forge-api."
+            )
+        mode = SandboxMode(sandbox)
+        settings = HelperSettings(
+            projects, check_timeout, mode, access, excluded, WorkspaceOptions(variables, teardown)
+        )
+        async with connection.create_client(key) as client:
+            service = Helper(client, iter_project_rows, settings, SystemClock(), print_message)
+            try:
+                if forge_token_file:
+                    FORGE_CREDENTIALS.register_token(tokens.read_token_file().value)
+                await choose_sandbox_mode(mode, mode, print_message)
+            except (RepositoryError, ForgeTokenMissing) as error:
+                with suppress(ClientError):
+                    await service.report_failed_start(str(error))
+                raise
+            await run_until_first_ends(catch_stop_signals(), service.run())
+
+    try:
+        run_async_command(go())
+    except (RepositoryError, ForgeTokenMissing) as error:
+        exit_with_error(str(error))

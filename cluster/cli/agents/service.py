@@ -1,0 +1,83 @@
+"""Implements the option ``--service`` of `swoosh up`, and the removal of that service by `swoosh stop`."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING
+
+import click
+
+from cluster.agents.copies import find_original_repository
+from cluster.agents.home import RepositoryHome, find_repository_home
+from cluster.agents.local import service
+from cluster.agents.local.background import raise_if_called_by_agent
+from cluster.agents.local.files import get_service_settings_path, get_up_log_path
+from cluster.agents.local.service import ServiceSettings, SystemdUnit
+from cluster.agents.policy.rules import NOTIFY_URLS_VARIABLE
+from cluster.cli.common.messages import print_message
+from cluster.runtime.clock import SystemClock
+
+if TYPE_CHECKING:
+    from cluster.agents.local.up import UpOptions
+
+
+async def install_service(request: UpOptions, prepare: Callable[[], Awaitable[bool]]) -> None:
+    """Let ``prepare`` ask its questions and make its trial run, and start the service if it returns True.
+
+    An earlier service is stopped meanwhile, and goes on unchanged unless that succeeds.
+    """
+    home = await find_repository_home(request.repository)
+    raise_if_called_by_agent(home, "up")
+    unit = SystemdUnit(home, service.derive_unit_name(home), SystemClock())
+    earlier = _find_own_unit(home, service.load_service_settings(home))
+    if service.has_systemd():
+        await unit.require_start_at_boot()
+    service.disconnect_ssh_agent()
+    is_prepared = False
+    try:
+        if earlier:
+            print_message("Stopping the service, to start it with these options. Its agents save their work first.")
+            await earlier.stop()
+        is_prepared = await prepare()
+    finally:
+        if earlier and not is_prepared:
+            await earlier.start()
+            print_message("The service goes on with its earlier options.")
+    if not is_prepared:
+        raise click.Abort
+    if earlier and earlier.name != unit.name:  # the folder was moved
+        await earlier.remove()
+    notify = {NOTIFY_URLS_VARIABLE: " ".join(request.notify)} if request.notify else {}
+    service.save_service_settings(home, request.list_options_for_restart(), notify)
+    if not service.has_systemd():
+        print_message(
+            "This machine has no systemd, so nothing runs yet. Let your supervisor keep this command running:"
+        )
+        click.echo(shlex.join(service.build_service_command(home)))
+        return
+    await unit.install_and_start()
+    print_message(f"It runs as {unit.name} with this terminal's variables, also after a logout or a reboot.")
+    print_message(f"Log:          {get_up_log_path(home)}")
+    print_message(f"Remove it:    swoosh stop {shlex.quote(str(home.top))}")
+
+
+async def remove_service(home: RepositoryHome) -> bool:
+    """Stop and remove the repository's service. Return whether it had one."""
+    if (settings := service.load_service_settings(home)) is None:
+        return False
+    if unit := _find_own_unit(home, settings):
+        print_message("Stopping the service. Its agents save their work first.")
+        await unit.remove()
+    elif not service.has_systemd():
+        print_message("Remove its command from your supervisor too.")
+    get_service_settings_path(home).unlink()
+    print_message(f"The service is removed. To have it again: {settings.format_install_command(home)}")
+    return True
+
+
+def _find_own_unit(home: RepositoryHome, settings: ServiceSettings | None) -> SystemdUnit | None:
+    """Return the unit that the settings name, unless it belongs to the repository of which this is a copy."""
+    if settings and service.has_systemd() and not find_original_repository(home):
+        return SystemdUnit(home, settings.unit, SystemClock())
+    return None

@@ -1,0 +1,324 @@
+"""Implements the commands with which a person steers the agents: ``swoosh pause``, ``swoosh resume``, and
+subcommands of ``swoosh task`` such as ``answer``, ``stop`` and ``retry``.
+"""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+import click
+
+from cluster.agents.actions.messages import SendMessageToAgent, build_answer_action
+from cluster.agents.actions.project import PauseAgents, ResumeAgents
+from cluster.agents.actions.tasks import (
+    DEFAULT_DROP_REASON,
+    DEFAULT_RELEASE_REASON,
+    DEFAULT_RETRY_REASON,
+    DEFAULT_STOP_REASON,
+    DependentTaskHandling,
+    DropTaskAction,
+    ModifyTask,
+    ReleaseTaskAction,
+    RetryTaskAction,
+    StopTaskAction,
+)
+from cluster.agents.policy.tasks.dropping import list_all_waiting_dependents
+from cluster.agents.policy.text import format_name_list, to_one_line
+from cluster.cli.agents.acting import find_task_or_exit, perform_board_action_or_exit
+from cluster.cli.agents.board import run_with_cluster_client, task_argument, user_key_option
+from cluster.cli.agents.choices import PromptChoice, is_interactive_terminal, prompt_for_choice
+from cluster.cli.common.connection import CommandConnection, add_connection_options
+from cluster.cli.common.messages import exit_with_error, print_message
+from cluster.cli.common.options import CommandFunction
+from cluster.cli.common.project_options import project_option
+from swoosh import limits
+from swoosh.client import Board, Key
+from swoosh.client.tasks import BoardSnapshot
+from swoosh.rewording import REJECT_ADVICE
+from swoosh.state import PRIORITY_LOWEST, BoardTask, TaskState
+
+OMIT_HINT_OPTIONS_ADVICE = "leave out --priority, --label, --file and --acceptance"
+
+
+@click.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
+@task_argument
+@click.argument("text")
+@click.option(
+    "--for-all",
+    is_flag=True,
+    help="Give this answer to the agents of all tasks. `swoosh task answers` lists such answers.",
+)
+@project_option
+@user_key_option
+@add_connection_options
+def answer(connection: CommandConnection, project: str, key: Key, task: str, text: str, for_all: bool) -> None:
+    """Answer an agent's question, or its request for a permission.
+
+    If the agent is still running, it goes on with your answer. If it offers choices, give the id or the label of one;
+    `swoosh task show` lists them. If its attempt has ended, the task opens again and the next attempt gets the answer.
+    """
+    if not text.strip():
+        raise click.UsageError(f"the answer is empty; `swoosh task retry {task}` opens the task without one")
+    action = build_answer_action(task, find_task_or_exit(connection, project, task), text, for_all=for_all)
+    print_message(perform_board_action_or_exit(connection, project, key, action).message)
+
+
+@click.command(epilog="Example: swoosh task message parser 'Keep the old file format'")
+@task_argument
+@click.argument("text")
+@project_option
+@user_key_option
+@add_connection_options
+def message(connection: CommandConnection, project: str, key: Key, task: str, text: str) -> None:
+    """Send a message to the agent that works on a task.
+
+    The agent gets it at once if its program allows that, and otherwise in a further run in the same workspace, before
+    its work is submitted. Later attempts get the message too.
+    """
+    if not text.strip():
+        raise click.UsageError("the message is empty")
+    print_message(
+        perform_board_action_or_exit(
+            connection,
+            project,
+            key,
+            SendMessageToAgent(task, text),
+            until_upgraded="release the task, and edit its text",
+        ).message
+    )
+
+
+@click.command(epilog="Example: swoosh task stop parser 'It goes the wrong way'")
+@task_argument
+@click.argument("reason", default=DEFAULT_STOP_REASON)
+@project_option
+@user_key_option
+@add_connection_options
+def stop(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
+    """Stop the work on a task until you retry it.
+
+    Its agent saves what it has written, and this does not count as a failed attempt. No agent takes the task until
+    `swoosh task retry`. To let the next agent take it at once, use `swoosh task release` instead.
+    """
+    instead = "`swoosh task drop` keeps agents off it, and `swoosh task retry` brings it back"
+    perform_board_action_or_exit(connection, project, key, StopTaskAction(task, reason), until_upgraded=instead)
+    print_message(f"{task} is stopped. `swoosh task retry {task}` lets the agents go on with it.")
+
+
+@click.command(epilog="Example: swoosh task release parser")
+@task_argument
+@click.argument("reason", default=DEFAULT_RELEASE_REASON)
+@project_option
+@user_key_option
+@add_connection_options
+def release(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
+    """Take a task away from the agent that works on it.
+
+    The task is open again, so any agent may take it at once. To keep agents off it, use `swoosh task stop` instead.
+    """
+    print_message(perform_board_action_or_exit(connection, project, key, ReleaseTaskAction(task, reason)).message)
+
+
+@click.command(epilog="Example: swoosh task retry parser 'Start from the grammar'")
+@task_argument
+@click.argument("reason", default=DEFAULT_RETRY_REASON)
+@project_option
+@user_key_option
+@add_connection_options
+def retry(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
+    """Open a stuck or finished task again.
+
+    Its next attempt gets the reason as a hint. A task that has spent its budget gets a new one.
+    """
+    print_message(perform_board_action_or_exit(connection, project, key, RetryTaskAction(task, reason)).message)
+
+
+@click.command(epilog="Example: swoosh task drop parser")
+@task_argument
+@click.argument("reason", default=DEFAULT_DROP_REASON)
+@click.option(
+    "--dependents",
+    type=click.Choice([each.value for each in DependentTaskHandling]),
+    help="What happens to the tasks that wait for it: they continue without its work, stop until you retry them, or "
+    "are dropped too. Default: ask in a terminal, and otherwise continue.",
+)
+@project_option
+@user_key_option
+@add_connection_options
+def drop(connection: CommandConnection, project: str, key: Key, task: str, reason: str, dependents: str | None) -> None:
+    """Drop a task that is no longer wanted.
+
+    If other tasks wait for it, this names them. `swoosh task retry` brings a dropped task back.
+    """
+    if dependents is None and is_interactive_terminal() and not connection.is_json_output:
+        board = run_with_cluster_client(connection, lambda client: Board(client, project).read())
+        dependents = ask_about_dependents(task, board) or exit_with_error(f"{task} was not dropped")
+    action = DropTaskAction(task, reason, DependentTaskHandling(dependents or DependentTaskHandling.CONTINUE))
+    print_message(
+        perform_board_action_or_exit(
+            connection, project, key, action, until_upgraded="drop the tasks after it too, and retry them later"
+        ).message
+    )
+
+
+def ask_about_dependents(task: str, board: BoardSnapshot) -> DependentTaskHandling | None:
+    """Ask the user what should happen to the tasks that depend on ``task``, which the user is about to drop.
+
+    Return the user's choice, or None if the user decides not to drop ``task``. Do not ask if no task depends on it.
+    """
+    if not (waiting := list_all_waiting_dependents(task, board.tasks)):
+        return DependentTaskHandling.CONTINUE
+    print_message(f"These tasks come after {task}, and may need its work: {format_name_list(waiting)}.")
+    offered = {
+        PromptChoice.STOP_THEM: DependentTaskHandling.STOP,
+        PromptChoice.DROP_THEM: DependentTaskHandling.DROP,
+        PromptChoice.GO_ON: DependentTaskHandling.CONTINUE,
+    }
+    return offered.get(prompt_for_choice("What should happen to them?", *offered, PromptChoice.BACK))
+
+
+def add_task_hint_options(command: CommandFunction) -> CommandFunction:
+    """Add the options --priority, --label, --file and --acceptance to ``command``.
+
+    They say when a task should begin, which agent should take it, and when it is done.
+    """
+    for option in (
+        click.option(
+            "--acceptance",
+            metavar="COMMAND",
+            help="A shell command that fails now, and must pass once the task is done. '' for none.",
+        ),
+        click.option(
+            "--file",
+            "files",
+            multiple=True,
+            metavar="PATH",
+            help="A file or folder that the task will probably change, which helps to avoid conflicts. May be "
+            "repeated; '' for none.",
+        ),
+        click.option(
+            "--label",
+            "labels",
+            multiple=True,
+            metavar="NAME",
+            help="Only an agent with this label takes the task. May be repeated; '' for none.",
+        ),
+        click.option(
+            "--priority", type=click.IntRange(0, PRIORITY_LOWEST), help="From 0 (most urgent) to 4; 2 is normal."
+        ),
+    ):
+        command = option(command)
+    return command
+
+
+def convert_hint_options_to_task_fields(
+    priority: int | None, labels: tuple[str, ...], files: tuple[str, ...], acceptance: str | None
+) -> dict[str, Any]:
+    """Convert the values of --priority, --label, --file and --acceptance to the fields of a task.
+
+    Leave out the options that the user has not given.
+    """
+    found: dict[str, Any] = {} if priority is None else {"priority": priority}
+    if acceptance is not None:
+        found["acceptance"] = acceptance.strip()
+    for name, values, most in (("labels", labels, limits.LABELS_MAX), ("files", files, limits.FILE_HINTS_MAX)):
+        if values:
+            found[name] = tuple(dict.fromkeys(filter(None, values)))
+            if len(found[name]) > most:
+                raise click.UsageError(f"a task may have at most {most} {name}; leave some out")
+    return found
+
+
+@click.command(epilog="Example: swoosh task edit parser --title 'Write the TOML parser'")
+@task_argument
+@click.option("--title", help="The new title.")
+@click.option("--text", help="The new text, in Markdown. With -, it is read from standard input.")
+@add_task_hint_options
+@project_option
+@user_key_option
+@add_connection_options
+def edit(
+    connection: CommandConnection,
+    project: str,
+    key: Key,
+    task: str,
+    title: str | None,
+    text: str | None,
+    priority: int | None,
+    labels: tuple[str, ...],
+    files: tuple[str, ...],
+    acceptance: str | None,
+) -> None:
+    """Change a task's text, priority or other fields.
+
+    Without an option, this opens title and text in your editor. Title, text and acceptance command can be changed only
+    while the task is open or stuck, so stop a task that an agent works on first. Labels and files replace the earlier
+    ones.
+    """
+    revision = convert_hint_options_to_task_fields(priority, labels, files, acceptance)
+    if text == "-":
+        text = sys.stdin.read().strip()
+    uses_editor = title is None and text is None and not revision
+    if uses_editor:
+        title, text = _edit_task_in_editor(task, find_task_or_exit(connection, project, task))
+    try:
+        print_message(
+            perform_board_action_or_exit(
+                connection,
+                project,
+                key,
+                ModifyTask(task, title, text, **revision),
+                until_upgraded=OMIT_HINT_OPTIONS_ADVICE,
+            ).message
+        )
+    except click.exceptions.Exit:
+        if uses_editor:
+            print_message(f"This is what you wrote:\n\n{title}\n\n{text}")
+        raise
+
+
+def _edit_task_in_editor(name: str, task: BoardTask) -> tuple[str, str]:
+    """Let the user edit a task's title and text in their editor, and return both.
+
+    The first line of the edited file is the title, as in a commit message.
+    """
+    if task.state == TaskState.DONE:
+        exit_with_error(f"task {name} is in review; {REJECT_ADVICE}")
+    if task.state not in (TaskState.OPEN, TaskState.STUCK):
+        exit_with_error(f"task {name} is {task.state}; only an open or stuck task can be edited")
+    written = click.edit(f"{to_one_line(task.title)}\n\n{task.text}\n", extension=".md")
+    if written is None:
+        exit_with_error("the file was not saved, so the task was not changed")
+    title, _, text = written.partition("\n")
+    return title.strip(), text.strip("\n")
+
+
+@click.command(epilog="Example: swoosh pause --now")
+@click.option("--now", is_flag=True, help="Stop running attempts too. Their work is saved; none counts as failed.")
+@project_option
+@user_key_option
+@add_connection_options
+def pause(connection: CommandConnection, project: str, key: Key, now: bool) -> None:
+    """Pause all agents: no new attempt begins.
+
+    Running attempts finish, unless you give --now. You can still add, answer and review tasks, and accepted work is
+    still merged. The step CONTROL_PAUSED of `swoosh propose` is different: it holds the whole project, so that it takes
+    no step on any task.
+    """
+    done = perform_board_action_or_exit(
+        connection, project, key, PauseAgents(now), until_upgraded="`swoosh stop` ends the agents of this repository"
+    )
+    print_message(done.message + " `swoosh pause --now` stops them." * (not now) + " `swoosh resume` ends the pause.")
+
+
+@click.command(epilog="Example: swoosh resume")
+@project_option
+@user_key_option
+@add_connection_options
+def resume(connection: CommandConnection, project: str, key: Key) -> None:
+    """Let the agents go on after `swoosh pause`."""
+    instead = "its agents cannot be paused, so there is nothing to resume"
+    print_message(
+        perform_board_action_or_exit(connection, project, key, ResumeAgents(), until_upgraded=instead).message
+    )

@@ -1,0 +1,193 @@
+"""Implements ``swoosh task approve``, ``reject``, ``unmet`` and ``allow-push``, which are a person's verdicts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+import click
+
+from cluster.agents.actions.base import ActionSender
+from cluster.agents.actions.council import CouncilVerdict
+from cluster.agents.actions.goals import MarkCriterionUnmet
+from cluster.agents.actions.verdicts import AllowPush, ApproveSubmission, RejectSubmission
+from cluster.agents.policy.plans.goals import get_pending_proposal
+from cluster.agents.policy.plans.proposal_text import explain_unused_acceptance_commands
+from cluster.agents.policy.status.briefs import explain_how_to_overrule
+from cluster.agents.policy.text import to_one_line
+from cluster.cli.agents.acting import find_task_or_exit, perform_board_action_or_exit
+from cluster.cli.agents.board import (
+    find_current_repository,
+    run_with_client_and_report_git_errors,
+    run_with_cluster_client,
+    task_argument,
+    user_key_option,
+)
+from cluster.cli.agents.council_tasks import fetch_council_tasks, send_council_verdicts
+from cluster.cli.common.connection import CommandConnection, add_connection_options
+from cluster.cli.common.messages import exit_with_error, print_message
+from cluster.cli.common.project_options import project_option
+from swoosh.client import Board, Client, Key
+from swoosh.council_tasks import CouncilTaskRow
+from swoosh.hashing import refers_to_commit_or_evidence
+from swoosh.state import BoardTask, LineComment
+
+_commit_option = click.option(
+    "--commit",
+    default="",
+    help="The commit that you reviewed. The verdict is refused if the task has other work by now.",
+)
+
+
+def _parse_line_comments(_: click.Context, __: click.Parameter, texts: tuple[str, ...]) -> list[LineComment]:
+    comments = []
+    for text in texts:
+        found = re.fullmatch(r"(.+?):(-?)([0-9]{1,9}):\s*(\S.*)", text, re.DOTALL)
+        if found is None:
+            raise click.BadParameter(f"expected FILE:LINE:TEXT, such as 'src/parser.py:12:Check for None'; got {text}")
+        comments.append(LineComment(found[1], int(found[3]), found[4], removed=bool(found[2])))
+    return comments
+
+
+@click.command(epilog="Example: swoosh task approve parser")
+@task_argument
+@click.argument("reason", default="")
+@_commit_option
+@project_option
+@user_key_option
+@add_connection_options
+def approve(connection: CommandConnection, project: str, key: Key, task: str, reason: str, commit: str) -> None:
+    """Approve a task's work, so that it is merged.
+
+    If TASK is a goal, this accepts its plan, and the plan's tasks are added to the board.
+    """
+    if planned := _find_council_task_to_judge(connection, project, task, commit):
+        send_council_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "approve", reason)])
+        return
+    found = find_task_or_exit(connection, project, task)
+    work = _resolve_submission_to_judge(task, found, commit)
+    perform_board_action_or_exit(connection, project, key, ApproveSubmission(task, work, reason))
+    added = ", ".join(each.id for each in get_pending_proposal(found))
+    then = f"These tasks are added: {added}" if added else f"`swoosh task show {task}` says what happens next."
+    print_message(to_one_line(f"Approved {task} ({work}). {then}"))
+    unused = {each.id: each.acceptance for each in get_pending_proposal(found) if each.acceptance}
+    for line in explain_unused_acceptance_commands(unused):
+        print_message(line)
+
+
+@click.command(epilog="Example: swoosh task reject parser 'It lacks a test' --comment 'parser.py:12:This may be None'")
+@task_argument
+@click.argument("reason")
+@_commit_option
+@click.option(
+    "--comment",
+    "comments",
+    multiple=True,
+    metavar="FILE:LINE:TEXT",
+    callback=_parse_line_comments,
+    help="A comment on a line, which the next attempt gets with the code. FILE is relative to the top of the "
+    "repository. Line 0 is the whole file, and -12 is line 12 before the change. May be repeated.",
+)
+@project_option
+@user_key_option
+@add_connection_options
+def reject(
+    connection: CommandConnection,
+    project: str,
+    key: Key,
+    task: str,
+    reason: str,
+    commit: str,
+    comments: Sequence[LineComment],
+) -> None:
+    """Reject a task's work, and say what is wrong.
+
+    The task is opened again, and its next attempt gets your reason and comments.
+    """
+    if planned := _find_council_task_to_judge(connection, project, task, commit):
+        if comments:
+            exit_with_error(
+                "the task of a council's plan has no lines to comment on; put your comments into the reason"
+            )
+        send_council_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "reject", reason)])
+        return
+    found = find_task_or_exit(connection, project, task)
+    if advice := explain_how_to_overrule(task, found):
+        exit_with_error(advice)
+    work = _resolve_submission_to_judge(task, found, commit)
+    if comments and work in (found.commit, found.evidence):  # otherwise the statechart refuses, and says why
+        from cluster.agents.changes.comments import add_code_quotes
+
+        home = find_current_repository() or exit_with_error(
+            "--comment quotes the code, so run the command in the project's git repository"
+        )
+        rules = run_with_cluster_client(connection, lambda client: Board(client, project).excerpt()).board.rules
+        comments = run_with_client_and_report_git_errors(
+            connection, lambda _: add_code_quotes(home, rules, task, found, comments), key
+        )
+    action = RejectSubmission.from_line_comments(task, work, reason, comments)
+    perform_board_action_or_exit(connection, project, key, action, until_upgraded="put your comments into the reason")
+    print_message(to_one_line(f"Rejected {task} ({work}). Its next attempt gets your reason."))
+
+
+@click.command(epilog="Example: swoosh task unmet orders-3f2a list 'I tried it, and /orders is empty'")
+@task_argument
+@click.argument("criterion")
+@click.argument("reason")
+@project_option
+@user_key_option
+@add_connection_options
+def unmet(connection: CommandConnection, project: str, key: Key, task: str, criterion: str, reason: str) -> None:
+    """Say that a criterion of a brief is not met.
+
+    TASK is the brief. `swoosh report` shows its id, and in brackets that of each CRITERION. Your verdict replaces the
+    verifier's. The council plans more work, and its next verifier gets your reason.
+    """
+    action, advice = MarkCriterionUnmet(task, criterion, reason), "say what is missing with `swoosh plan`"
+    print_message(perform_board_action_or_exit(connection, project, key, action, until_upgraded=advice).message)
+
+
+@click.command("allow-push", epilog="Example: swoosh task allow-push parser")
+@task_argument
+@_commit_option
+@project_option
+@user_key_option
+@add_connection_options
+def allow_push(connection: CommandConnection, project: str, key: Key, task: str, commit: str) -> None:
+    """Let withheld work be pushed to the shared remote.
+
+    Work that seems to contain a secret, or that changes a protected CI file, stays on the machine where it was done.
+    After this command, that machine pushes it, and everybody who can read the remote can see it. It still needs your
+    approval.
+    """
+    work = _resolve_submission_to_judge(task, find_task_or_exit(connection, project, task), commit)
+    perform_board_action_or_exit(connection, project, key, AllowPush(task, work))
+    print_message(to_one_line(f"Allowed the push of {task} ({work}). It still needs your approval."))
+
+
+def _find_council_task_to_judge(
+    connection: CommandConnection, project: str, name: str, evidence: str
+) -> CouncilTaskRow | None:
+    """Return the council's task with the id ``name``, or None if the council has no such task or the board has a task
+    with that id.
+
+    If ``evidence`` is given, end the command unless it names the council task's current result.
+    """
+
+    async def read(client: Client) -> CouncilTaskRow | None:
+        planned = next(iter((await fetch_council_tasks(client, project, task=name)).tasks), None)
+        return None if planned is None or await ActionSender(Board(client, project)).find_task(name) else planned
+
+    planned = run_with_cluster_client(connection, read)
+    if planned and evidence and not refers_to_commit_or_evidence(evidence, planned.evidence):
+        exit_with_error(f"the result of task {name} is now {planned.evidence or 'missing'}; read it, and judge again")
+    return planned
+
+
+def _resolve_submission_to_judge(name: str, task: BoardTask, commit: str) -> str:
+    """Return the commit or result to which the user's verdict on ``task`` applies.
+
+    This is the task's current submission, unless the user's ``commit`` names different work.
+    """
+    work = task.commit or task.evidence or exit_with_error(f"task {name} is {task.state}, and has no work to judge")
+    return work if not commit or refers_to_commit_or_evidence(commit, work) else commit

@@ -1,0 +1,1 @@
+"""Provides what the commands share: options, output, errors, and the connection to a cluster."""

@@ -1,0 +1,167 @@
+"""Lets a command use the board of a repository whose `swoosh up` is stopped.
+
+Reads of boards, states and records are answered from the nodes' store. For anything else, the command starts a process
+that runs the nodes temporarily, and shares that process with other commands.
+``cluster.agents.local.temporary_nodes`` describes the process.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from cluster.agents.connecting import OwnNodesTransport, are_own_nodes_stopped, read_temporary_node_endpoints
+from cluster.agents.home import RepositoryHome
+from cluster.agents.local.files import get_commands_lock_path
+from cluster.agents.names import has_shared_lock, is_file_locked_exclusively, try_lock_file, wait_for_file_lock
+from cluster.runtime.children import PACKAGE_ROOT, BlockingProcess, ChildProcess, StdioTarget, build_python_command
+from cluster.runtime.clock import SystemClock, sleep_blocking
+from swoosh.client import ClientError
+from swoosh.client.local_reads import LoopbackTransport
+from swoosh.client.transport import HttpReply
+
+if TYPE_CHECKING:
+    from cluster.cli.common.stopped_cluster import StoppedCluster
+    from cluster.cli.common.stored_reads import StoredReads
+
+LOCK_POLL_SECONDS = 0.05
+
+
+class OnDemandRepositoryNodes:
+    """Starts the repository's own nodes temporarily when a command needs them and `swoosh up` is stopped.
+
+    ``endpoints`` are the nodes' usual addresses, which the command uses. The command must call ``close`` when it is
+    done.
+    """
+
+    def __init__(self, home: RepositoryHome, endpoints: Sequence[str]) -> None:
+        self.home, self.endpoints = home, endpoints
+        self._lock: int | None = None
+        self._process: BlockingProcess | None = None
+        self._stored: tuple[StoppedCluster, StoredReads] | None = None
+
+    @property
+    def are_temporary_nodes_in_use(self) -> bool:
+        """Return whether the command uses temporary nodes."""
+        return self._lock is not None
+
+    def read_from_store(self, url: str) -> bytes | None:
+        """Answer a GET request without a node. Return None if the nodes are running, or must run to answer it."""
+        if not self._are_nodes_unused():
+            return None
+        from cluster.cli.common.stopped_cluster import NodesNeeded, StoppedCluster
+        from cluster.cli.common.stored_reads import StoredReads
+
+        with suppress(NodesNeeded, OSError):
+            if self._stored and self._stored[0].is_outdated:
+                self._close_store()
+            if self._stored is None and (lock := self._keep_nodes_from_starting()) is not None:
+                try:
+                    cluster = StoppedCluster(self.home.nodes_folder)
+                finally:
+                    os.close(lock)
+                self._stored = cluster, StoredReads(cluster.store, cluster.cluster_id, cluster.node, SystemClock())
+            if self._stored:
+                return self._stored[1].get(url)
+        return None
+
+    def _are_nodes_unused(self) -> bool:
+        home = self.home
+        is_wanted = home.is_swoosh_up_running or has_shared_lock(get_commands_lock_path(home))
+        return not is_wanted and are_own_nodes_stopped(home) and not read_temporary_node_endpoints(home)
+
+    def _keep_nodes_from_starting(self) -> int | None:
+        """Return the lock for which both `swoosh up` and temporary nodes wait, or None if one of them came first."""
+        while (lock := try_lock_file(self.home.temporary_nodes_lock_path)) is None:
+            if not self._are_nodes_unused():
+                return None
+            sleep_blocking(LOCK_POLL_SECONDS)  # another command is opening the store
+        os.ftruncate(lock, 0)  # temporary nodes that were killed have left their endpoints
+        if self._are_nodes_unused():
+            return lock
+        os.close(lock)
+        return None
+
+    def _close_store(self) -> None:
+        if self._stored:
+            self._stored[0].close()
+            self._stored = None
+
+    def start(self) -> Sequence[str]:
+        """Start the repository's nodes on temporary ports if necessary, and keep them running until ``close`` is
+        called. Do nothing if `swoosh up` is running.
+
+        Return the temporary endpoints, or an empty sequence if they are not known yet or `swoosh up` is running.
+
+        Raises:
+            ClientError: The nodes have failed.
+        """
+        self._close_store()
+        if self.home.is_swoosh_up_running:
+            return ()
+        if self._lock is None:
+            self._lock = wait_for_file_lock(get_commands_lock_path(self.home), shared=True)
+        if self._process and self._process.poll() is not None:
+            ended, self._process = self._process, None
+            if (why := ended.communicate()[1].decode(errors="replace").strip()) and ended.returncode:
+                raise ClientError(f"the board of {self.home.top} cannot be opened: {why}")
+        if not self._process and (lock := try_lock_file(self.home.temporary_nodes_lock_path)) is not None:
+            try:
+                os.ftruncate(lock, 0)
+                self._process = ChildProcess(
+                    build_python_command(
+                        "cluster.cli.common.local_cluster", self.home.top, self.home.folder, str(lock)
+                    ),
+                    folder=PACKAGE_ROOT,  # it may outlive this command, so it must not keep the user's folder in use
+                    stderr=StdioTarget.PIPE,
+                    pass_fds=[lock],
+                ).start_without_event_loop()
+            finally:
+                os.close(lock)
+        return read_temporary_node_endpoints(self.home)
+
+    def close(self) -> None:
+        """Stop using the temporary nodes.
+
+        If no other command uses them, wait until they have exited, so that the repository's folder can then be copied
+        or moved.
+        """
+        self._close_store()
+        if self._lock is None:
+            return
+        os.close(self._lock)
+        self._lock = None
+        while is_file_locked_exclusively(self.home.temporary_nodes_lock_path):
+            if has_shared_lock(get_commands_lock_path(self.home)):
+                return
+            sleep_blocking(LOCK_POLL_SECONDS)
+        if self._process:
+            self._process.communicate()
+            self._process = None
+
+
+class AutoStartingNodesTransport(OwnNodesTransport):
+    """Sends a command's requests to the repository's own nodes, or serves them otherwise if those are stopped.
+
+    Once the transport has reached the nodes of a running `swoosh up`, it never starts nodes. Otherwise a long-running
+    command such as `swoosh log --follow` would undo `swoosh stop`.
+    """
+
+    def __init__(self, nodes: OnDemandRepositoryNodes, *, may_start: bool) -> None:
+        super().__init__(nodes.home, nodes.endpoints, LoopbackTransport())
+        self._nodes, self._may_start = nodes, may_start
+
+    async def request(
+        self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
+    ) -> HttpReply:
+        if method == "GET" and self._may_start and (stored := self._nodes.read_from_store(url)) is not None:
+            return HttpReply(200, {"content-type": "application/json"}, stored)
+        return await super().request(method, url, headers=headers, body=body, timeout=timeout)
+
+    def endpoints(self) -> Sequence[str]:
+        if usual := super().endpoints():
+            self._may_start = False
+            self._nodes.close()  # or it would keep the temporary nodes of later commands running
+        return self._nodes.start() if self._may_start else usual

@@ -1,0 +1,82 @@
+"""Provides the cluster queries that several commands share.
+
+Any value that one command prints can be passed to another command. For that, ``resolve_log_position`` also accepts
+printed times, and ``expand_state_hash`` accepts shortened hashes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import TYPE_CHECKING, Any
+
+from cluster.cli.common.formatting import SHORT_HASH_CHARS, shorten_hash
+from cluster.cli.common.messages import exit_with_error
+from swoosh.client import Client
+from swoosh.client.answers import State
+from swoosh.proposal import CLUSTER
+
+if TYPE_CHECKING:
+    from swoosh.chart import Chart
+
+PROJECTS_PER_PAGE = "200"
+"""Is the page size for ``GET /projects``, which is the largest number of projects that a node returns in one
+response.
+"""
+
+
+async def fetch_active_chart(client: Client) -> Chart:
+    """Return the statechart that the cluster currently applies."""
+    from cluster.storage.charts import packaged_chart
+
+    named = (await fetch_state_or_exit(client, CLUSTER, "Chart")).projection["Chart"]["ChartHash"]
+    chart = packaged_chart().find_by_hash(named)
+    if chart is None:
+        exit_with_error(f"the cluster runs statechart {named}, which this version lacks; use the version of its nodes")
+    return chart
+
+
+async def fetch_state_or_exit(client: Client, project: str, *regions: str) -> State:
+    """Fetch all regions of a project's state, or the named ones. End the command if the project does not exist."""
+    found = await client.state(project, projection=regions)
+    if found is None:
+        exit_with_error(f"no project {project} exists")
+    return found
+
+
+async def iter_project_rows(client: Client, **query: str) -> AsyncIterator[dict[str, Any]]:
+    """Yield the rows of ``GET /projects`` from all pages."""
+    after: str | None = ""
+    while after is not None:
+        page = await client.get("/projects", limit=PROJECTS_PER_PAGE, **query, **({"after": after} if after else {}))
+        for row in page["projects"]:
+            yield row
+        after = page["next"]
+
+
+async def resolve_log_position(client: Client, project: str, text: str) -> str:
+    """Convert the user's ``text`` to a log position that the nodes accept, which is a log index or a time.
+
+    If ``text`` is the hybrid logical clock (HLC) of one of the project's records, return that record's log index.
+    """
+    if "#" not in text:
+        return text.removesuffix(" UTC")
+    kept = newest = 0
+    async for record in client.wal(project, skip_removed=True):
+        if record["hlc"] == text:
+            return str(record["index"])
+        kept, newest = kept + 1, record["seq"]
+    removed = f", except for {newest - kept} that were removed" if newest > kept else ""
+    exit_with_error(f"no step of {project} has the HLC {text}; `swoosh log` lists them{removed}")
+
+
+async def expand_state_hash(client: Client, project: str, text: str) -> str:
+    """Return the project's full current state hash if ``text`` is its abbreviation, as commands print it.
+
+    Return ``text`` unchanged if it is not an abbreviated hash. End the command if it abbreviates another hash.
+    """
+    if len(text) != SHORT_HASH_CHARS:
+        return text
+    state = await client.state(project, projection=["HLCLast"])
+    if state is None or shorten_hash(state.state_hash) != text:
+        exit_with_error(f"{text} is not the newest state of {project}{f': {state.state_hash}' if state else ''}")
+    return state.state_hash

@@ -1,0 +1,1 @@
+"""Implements the commands for trying SWOOSH, for developing its clients, and for debugging."""

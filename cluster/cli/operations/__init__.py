@@ -1,0 +1,1 @@
+"""Implements the commands with which an operator creates, runs and changes a cluster."""

@@ -1,0 +1,60 @@
+"""Implements ``swoosh prepare``, with which the script ``apply`` of a cluster's directory begins."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+from msgspec.structs import replace
+
+from cluster.cli.common.expected_cluster import ExpectedCluster
+from cluster.cli.common.messages import print_message
+from cluster.cli.common.options import EXISTING_FOLDER
+from cluster.cli.operations.directory_options import exit_on_directory_error
+from cluster.directory.opening import open_platform_directory
+from cluster.directory.platform_directory import PlatformDirectory
+from cluster.directory.preparation import prepare_directory
+from cluster.directory.revisions import allow_overwriting, check_applied_revisions
+from cluster.runtime.clock import SystemClock
+
+
+@click.command(epilog="Example: swoosh prepare my-cluster")
+@click.argument("path", type=EXISTING_FOLDER, metavar="DIRECTORY")
+@click.option(
+    "--applied",
+    metavar="REVISIONS",
+    help="Only check that DIRECTORY is not outdated, given the revisions that the platform has recorded.",
+)
+@click.option(
+    "--overwrite",
+    metavar="REVISION",
+    help="Let the next apply undo this revision, which was applied from another copy of DIRECTORY.",
+)
+@click.option("--finished", is_flag=True, hidden=True, help="For DIRECTORY/apply: only note that it has succeeded.")
+def prepare(path: Path, applied: str | None, overwrite: str | None, finished: bool) -> None:
+    """Check a cluster's directory, and write the platform's input.
+
+    It loads the configuration as each node will, and then writes DIRECTORY/generated. It changes no running cluster.
+    DIRECTORY/apply runs this command first.
+    """
+    with exit_on_directory_error():
+        directory = open_platform_directory(path)
+        if finished:
+            _forget_earlier_endpoints(directory)
+            return
+        if overwrite:
+            allow_overwriting(directory, overwrite)
+        if applied is not None:
+            check_applied_revisions(directory, applied.split())
+            return
+        cluster, warnings = prepare_directory(directory, SystemClock())
+    for warning in warnings:
+        print_message(f"WARNING: {warning}")
+    print_message(f"The files of {', '.join(directory.names)} are valid, as revision {cluster.revision}.")
+
+
+def _forget_earlier_endpoints(directory: PlatformDirectory) -> None:
+    """Forget the earlier addresses, unless the cluster still answers only there, as after Ansible's --check."""
+    summary, expected = directory.summary, ExpectedCluster(directory.cluster_id, str(directory.path))
+    if summary.earlier_endpoints and expected.choose_address(summary.addresses) not in summary.earlier_endpoints:
+        directory.commit(replace(summary, earlier_endpoints=()), {})

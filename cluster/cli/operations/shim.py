@@ -1,0 +1,48 @@
+"""Implements ``swoosh shim``, a reverse proxy that adds idempotency keys, clocks and window ids to the requests of
+callers that do not send them and cannot be changed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+
+import click
+
+from cluster.cli.common.connection import add_endpoint_options
+from cluster.cli.common.messages import exit_with_error, print_message
+
+
+@click.command(epilog="Example: swoosh shim --endpoint http://127.0.0.1:8101")
+@click.option(
+    "--listen", default="127.0.0.1:8090", show_default=True, metavar="HOST:PORT", help="Where to listen for callers."
+)
+@add_endpoint_options
+@click.option(
+    "--timeout",
+    type=click.FloatRange(min=2.0),
+    default=12.0,
+    show_default=True,
+    help="Seconds for one request with all its attempts. Set it below the timeout of the callers.",
+)
+def shim(listen: str, endpoints: tuple[str, ...], timeout: float) -> None:
+    """Run a proxy that adds the fields which WHOOSH's callers do not send.
+
+    A POST gets the missing fields. If its outcome is unknown, it is repeated on another endpoint with the same key. A
+    proposal without idem_key, hlc or window_id gets them, unless it is signed. Requests in WHOOSH's format get the
+    headers X-Swoosh-HLC and X-Swoosh-Window-Id, and the node derives their key from the request. Fields that a caller
+    sends are never changed.
+
+    Event streams and WebSockets are answered with 501. /shim/health shows the proxy's own health.
+    """
+    from cluster import config
+    from cluster.http.legacy_proxy import run_shim_proxy
+    from cluster.runtime.clock import SystemClock
+    from swoosh.client.retry import Policy
+
+    if not config.is_listen_address(listen):
+        raise click.BadParameter(f"--listen {listen}: expected HOST:PORT")
+    policy = Policy(budget=timeout, attempt=min(5.0, timeout / 2))
+    try:
+        asyncio.run(run_shim_proxy(*config.parse_address(listen), endpoints, policy, SystemClock(), print_message))
+    except OSError as error:
+        exit_with_error(f"cannot listen on {listen}: {error.strerror or error}")

@@ -1,0 +1,1 @@
+"""Implements the commands that read and verify the history of projects, and propose steps."""

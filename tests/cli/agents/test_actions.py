@@ -1,0 +1,377 @@
+"""An action has the same effect on the page, as a command, in `swoosh review` and at an issue, also with a secret.
+
+tests/agents/pull_requests/test_actions.py sends the same actions through a pull request.
+"""
+
+import subprocess
+from typing import NamedTuple
+from unittest.mock import AsyncMock
+
+import pytest
+from aiohttp.test_utils import TestClient, TestServer
+
+from cluster.agents.actions.base import SECRET_REDACTED_NOTICE, ActionNotAccepted, ActionSender
+from cluster.agents.actions.tasks import DependentTaskHandling, DropTaskAction
+from cluster.agents.home import ClusterMembershipFile, RepositoryHome
+from cluster.agents.issues.driver import IssueSync
+from cluster.agents.page.actions import ACTIONS_BY_NAME
+from cluster.agents.page.address import load_or_create_token
+from cluster.agents.page.app import create_page_app
+from cluster.agents.page.context import PageContext
+from cluster.agents.policy.plans.goals import NewGoal
+from cluster.cli.agents.choices import PromptChoice
+from cluster.runtime.clock import SystemClock
+from swoosh.client import Board, Key, Unknown
+from tests.helpers.common.secrets import A20
+from tests.helpers.node.terminal import typed
+from tests.helpers.standins.forge_servers.gitlab import GitLabServer
+
+TASK, WORK, SECRET = "issue-1", "result:1", f"ghp_{A20}{A20[:16]}"
+TEXT, KEPT = f"Use {SECRET} there", "Use [REDACTED] there"
+
+
+class Project:
+    """A repository on a node. Each way to act returns what the person is told."""
+
+    def __init__(self, operator, home, board, monkeypatch):
+        self.desk, self.home, self.board, self.monkeypatch = operator.desk, home, board, monkeypatch
+        self.forge = GitLabServer(SystemClock())
+        self.desk.begins("default", self.forge.remote)
+
+    @property
+    def state(self):
+        return self.desk.machine.project("default").regions.tasks
+
+    @property
+    def task(self):
+        return self.state.entries[TASK]
+
+    def add(self, name, *after, **more):
+        self.desk.does("default", "TASKS_ADDED", {"tasks": [{"id": name, "title": name, "after": [*after], **more}]})
+
+    def takes(self, steps):
+        for by, transition, inputs in steps:
+            self.desk.does("default", transition, inputs, by)
+
+    def in_terminal(self):
+        for module in ("review", "steering"):
+            self.monkeypatch.setattr(f"cluster.cli.agents.{module}.is_interactive_terminal", lambda: True)
+
+    async def page(self, name, body):
+        app = create_page_app(PageContext(self.home, self.board, SystemClock(), pytest.fail))
+        async with TestClient(
+            TestServer(app), headers={"Authorization": f"Bearer {load_or_create_token(self.home)}"}
+        ) as http:
+            answer = await http.post(f"/local/actions/{name}", json={"idem_key": "click", **body})
+            assert answer.status == 200, await answer.text()
+            return (await answer.json())["message"]
+
+    async def command(self, *words, keys=()):
+        done = await typed(*words, input="".join(f"{each}\n" for each in keys))
+        assert done.exit_code == 0, done.output
+        return done.stderr
+
+    async def review(self, *keys):
+        self.in_terminal()
+        self.monkeypatch.setattr("cluster.cli.agents.review.edit_in_git_editor", lambda draft: f"{TEXT}\n{draft}")
+        return await self.command("review", keys=(*keys, "q"))
+
+    async def issue(self, deed, *words):
+        said = []
+        self.forge.open_issue("grace", TASK, labels=["swoosh"])
+        never = AsyncMock(return_value=False)
+        sync = IssueSync(self.board, self.forge.client("ada"), SystemClock(), said.append, is_on_base_branch=never)
+        await sync.sync_now()
+        self.forge.pass_time(120)
+        getattr(self.forge, deed)("grace", 1, *words)
+        await sync.sync_now()
+        return "\n".join(said)
+
+
+@pytest.fixture
+async def project(operator, tmp_path, monkeypatch):
+    top = tmp_path / "atlas"
+    subprocess.run(["git", "init", "--quiet", top], check=True)
+    monkeypatch.chdir(top)
+    home = RepositoryHome(top, top / ".git" / "swoosh")
+    home.store_cluster_membership(ClusterMembershipFile((operator.url,), "default"), Key.load(operator.key))
+    async with home.read_membership().open_client(home.load_signing_key()) as client:
+        yield Project(operator, home, Board(client, "default"), monkeypatch)
+
+
+def agent(transition, **inputs):
+    """An agent claims the task, and takes this step."""
+    claim = "agent", "TASK_CLAIMED", {"task": TASK, "agent": "ada", "lease_ms": 600_000}
+    return claim, ("agent", transition, {"task": TASK, **inputs})
+
+
+STOPPED = (("operator", "TASK_STOPPED", {"task": TASK, "reason": "wait"}),)
+WITHHELD = {"machine": "laptop", "cause": "withheld", "reason": "a secret"}
+REQUEST = {"task": TASK, "attempt": 1, "number": 1}
+
+
+class Case(NamedTuple):
+    """What must hold after an action, the steps ``before`` it, and how it is sent on each way that offers it."""
+
+    holds: object
+    page: tuple
+    command: tuple = ()
+    review: tuple = ()
+    issue: tuple = ()
+    before: tuple = ()
+
+
+CASES = [
+    Case(
+        lambda it: it.state.entries["use-redacted-there"].text == KEPT,
+        page=("add", {"title": TEXT, "text": TEXT}),
+        command=("task", "add", TEXT, "--text", TEXT),
+    ),
+    Case(lambda it: it.state.entries[NewGoal.from_text(KEPT).id].goal, page=("add-goal", {"text": TEXT})),
+    Case(
+        lambda it: (it.task.title, it.task.text) == (TASK, KEPT),
+        page=("edit", {"task": TASK, "text": TEXT}),
+        command=("task", "edit", TASK, "--text", TEXT),
+    ),
+    Case(
+        lambda it: [each.text for each in it.task.messages] == [KEPT],
+        page=("message", {"task": TASK, "text": TEXT}),
+        command=("task", "message", TASK, TEXT),
+        issue=("comment", TEXT),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.answers[-1].answer) == ("OPEN", KEPT),
+        before=agent("TASK_RETURNED", outcome="question", reason="Which key?"),
+        page=("answer", {"task": TASK, "text": TEXT}),
+        command=("task", "answer", TASK, TEXT),
+        review=("a", TEXT),
+        issue=("comment", TEXT),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.request.answer) == ("CLAIMED", KEPT),
+        before=agent("TASK_REQUEST_MADE", kind="question", text="Which key?"),
+        page=("answer-request", {**REQUEST, "answer": TEXT}),
+        command=("task", "answer", TASK, TEXT),
+        review=("a", TEXT),
+        issue=("comment", TEXT),
+    ),
+    Case(
+        lambda it: it.task.request.answer == "b",
+        before=agent("TASK_REQUEST_MADE", kind="question", text="Tabs?", choices=[{"id": "b", "label": "Spaces"}]),
+        page=("answer-request", {**REQUEST, "answer": "spaces."}),
+        command=("task", "answer", TASK, "spaces."),
+        review=("a", "spaces."),
+        issue=("comment", "spaces."),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.is_push_allowed) == ("DONE", True),
+        before=agent("TASK_DONE", commit="1" * 40, holds=["a secret"], unpushed=WITHHELD),
+        page=("allow-push", {"task": TASK, "commit": "1" * 40}),
+        command=("task", "allow-push", TASK),
+        review=("p",),
+    ),
+    Case(
+        lambda it: it.task.state == "ACCEPTED",
+        before=agent("TASK_DONE", evidence=WORK),
+        page=("approve", {"task": TASK, "commit": WORK, "reason": TEXT}),
+        command=("task", "approve", TASK, TEXT),
+        review=("a",),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.past_verdicts[-1].reason) == ("OPEN", KEPT),
+        before=agent("TASK_DONE", evidence=WORK),
+        page=(
+            "reject",
+            {"task": TASK, "commit": WORK, "comments": [{"file": "a", "line": 1, "text": TEXT}], "reason": TEXT},
+        ),
+        command=("task", "reject", TASK, TEXT),
+        review=("r", "y"),
+    ),
+    Case(
+        lambda it: it.state.entries["cart"].part_of == TASK,
+        before=agent("TASK_DONE", evidence=WORK, proposal=[{"id": "cart", "title": "Cart"}]),
+        page=("accept-plan", {"task": TASK, "commit": WORK, "tasks": [{"id": "cart", "title": TEXT}]}),
+        command=("plan", TASK, "--yes"),
+        review=("a",),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.wait.reason) == ("STUCK", KEPT),
+        page=("stop", {"task": TASK, "reason": TEXT}),
+        command=("task", "stop", TASK, TEXT),
+    ),
+    Case(
+        lambda it: (it.task.state, it.task.reasons[-1]) == ("OPEN", KEPT),
+        before=STOPPED,
+        page=("retry", {"task": TASK, "reason": TEXT}),
+        command=("task", "retry", TASK, TEXT),
+        review=("r", TEXT),
+        issue=("comment", f"/swoosh retry {TEXT}"),
+    ),
+    Case(
+        lambda it: it.task.state == "DROPPED",
+        before=STOPPED,
+        page=("drop", {"task": TASK, "reason": TEXT}),
+        command=("task", "drop", TASK, TEXT),
+        review=("d",),
+        issue=("close",),
+    ),
+    Case(
+        lambda it: [task.title for task in it.state.entries.values() if task.after == (TASK,)] == [KEPT],
+        before=(
+            *agent("TASK_DONE", commit="c" * 40),
+            ("operator", "TASK_JUDGED", {"task": TASK, "commit": "c" * 40, "verdict": "approve"}),
+            ("operator", "TASK_MERGED", {"task": TASK, "commit": "c" * 40, "merged": "d" * 40}),
+        ),
+        page=("follow-up", {"task": TASK, "text": TEXT}),
+        command=("task", "follow-up", TASK, TEXT),
+    ),
+    Case(lambda it: it.state.rules.paused.now, page=("pause", {"now": True}), command=("pause", "--now")),
+    Case(
+        lambda it: not it.state.rules.paused,
+        before=(("operator", "AGENTS_PAUSED", {}),),
+        page=("resume", {}),
+        command=("resume",),
+    ),
+    Case(
+        lambda it: it.state.rules.day_budget.tokens == 2_000_000 and not it.state.rules.task_budget,
+        page=("budgets", {"day": "2M"}),
+        command=("budget", "--day", "2M"),
+    ),
+]
+WAYS = ("page", "command", "review", "issue")
+
+
+def test_every_action_of_the_page_has_a_case():
+    for_councils = {"judge-council", "unmet"}  # see test_council_tasks.py and tests/system/page/test_brief.py
+    assert {case.page[0] for case in CASES} == set(ACTIONS_BY_NAME) - for_councils
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("case", "way"),
+    [pytest.param(case, way, id=f"{case.page[0]}-{way}") for case in CASES for way in WAYS if getattr(case, way)],
+)
+async def test_an_action_does_the_same_on_every_way(project, case, way):
+    project.add(TASK, goal=case.page[0] == "accept-plan")
+    project.takes(case.before)
+    told = await getattr(project, way)(*getattr(case, way))
+    assert case.holds(project), told
+    board = str(dict(project.state.entries.items()))
+    assert A20.lower() not in board.lower()
+    assert way == "issue" or (SECRET_REDACTED_NOTICE in told) == ("[REDACTED]" in board)
+
+
+async def test_a_goal_from_the_terminal_loses_its_secret_too(project):
+    await project.command("pause")  # so that the command does not wait for an agent
+    assert SECRET_REDACTED_NOTICE in (await typed("plan", TEXT)).stderr
+    assert list(project.state.entries) == [NewGoal.from_text(KEPT).id]
+
+
+async def test_review_does_not_retry_a_task_that_was_done_while_it_waited_for_a_key(project, monkeypatch):
+    project.add(TASK)
+    project.takes(STOPPED)
+
+    def choose(subject, *choices):
+        if PromptChoice.RETRY not in choices:
+            return PromptChoice.SKIP
+        project.takes(
+            (("operator", "TASK_REOPENED", {"task": TASK, "reason": "go"}), *agent("TASK_DONE", evidence=WORK))
+        )
+        return PromptChoice.RETRY
+
+    monkeypatch.setattr("cluster.cli.agents.review.prompt_for_choice", choose)
+    told = await project.review("a hint")
+    assert project.task.state == "DONE" and "meanwhile" in told and f"Needs you:\n  {TASK}" in told
+
+
+# --- the tasks after a dropped one ------------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def chain(project):
+    """`user` and then `docs` wait for the task. `free` does not, since the task between them is dropped."""
+    for name, *after in ([TASK], ["user", TASK], ["docs", "user"], ["gone", TASK], ["free", "gone"]):
+        project.add(name, *after)
+    project.takes((*STOPPED, ("operator", "TASK_DROPPED", {"task": "gone", "reason": "not needed"})))
+    return project
+
+
+def states(project):
+    return " ".join(project.state.entries[name].state for name in (TASK, "user", "docs", "free"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", ["page", "option", "question", "review"])
+@pytest.mark.parametrize(
+    ("wish", "after"), [("continue", "OPEN OPEN"), ("stop", "STUCK OPEN"), ("drop", "DROPPED DROPPED")]
+)
+async def test_the_person_decides_about_the_tasks_after_a_dropped_one(chain, way, wish, after):
+    chain.in_terminal()
+    told = await {
+        "page": lambda: chain.page("drop", {"task": TASK, "dependents": wish}),
+        "option": lambda: chain.command("task", "drop", TASK, "--dependents", wish),
+        "question": lambda: chain.command("task", "drop", TASK, keys=wish[0]),
+        "review": lambda: chain.review("d", wish[0]),
+    }[way]()
+    assert states(chain) == f"DROPPED {after} OPEN" and ": user" in told
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("way", "words"), [("command", ("task", "drop", TASK)), ("issue", ("close",))])
+async def test_where_nobody_can_be_asked_they_are_named_and_go_on(chain, way, words):
+    assert "go on without that work: user, docs." in await getattr(chain, way)(*words)
+    assert states(chain) == "DROPPED OPEN OPEN OPEN"
+    assert way != "issue" or "work: user." in chain.forge.comments(1)[0][1]
+
+
+@pytest.mark.slow
+async def test_going_back_or_a_refusal_drops_nothing(chain):
+    chain.in_terminal()
+    assert (await typed("task", "drop", TASK, input="b\n")).exit_code == 1
+    assert (await typed("task", "drop", "gone", "--dependents", "drop")).exit_code == 1
+    assert (await typed("task", "drop", TASK, "x" * 10_000, "--dependents", "drop")).exit_code == 1
+    assert states(chain) == "STUCK OPEN OPEN OPEN"
+
+
+async def test_an_interrupted_drop_frees_no_task_and_can_be_repeated(chain, monkeypatch):
+    action, drop = DropTaskAction(TASK, dependents=DependentTaskHandling.DROP), chain.board.drop
+
+    async def drop_once(*arguments):
+        return Unknown("", "no answer") if "DROPPED" in states(chain) else await drop(*arguments)
+
+    with monkeypatch.context() as patch, pytest.raises(ActionNotAccepted) as raised:
+        patch.setattr(chain.board, "drop", drop_once)
+        await action.redact_and_perform(ActionSender(chain.board, "click"))
+    assert "already dropped: docs" in raised.value.progress and (await chain.board.read()).ready == ["free"]
+    for _ in range(2):
+        await action.redact_and_perform(ActionSender(chain.board, "click"))
+    assert states(chain) == "DROPPED DROPPED DROPPED OPEN"
+
+
+@pytest.mark.slow
+async def test_an_acceptance_command_is_given_changed_and_removed(project):
+    await project.command("task", "add", "Export", "--id", TASK, "--acceptance", "make export")
+    assert "Acceptance command: make export" in (await typed("task", "show", TASK)).stdout
+    await project.page("edit", {"task": TASK, "acceptance": "make csv"})
+    assert project.task.acceptance == "make csv"
+    await project.command("task", "edit", TASK, "--acceptance", "")
+    assert not project.task.acceptance
+
+
+@pytest.mark.parametrize("is_seen", [True, False])
+async def test_a_planners_command_counts_only_if_the_user_was_shown_it(project, is_seen):
+    project.add(TASK, goal=True)
+    project.takes(agent("TASK_DONE", evidence=WORK, proposal=[{"id": "cart", "title": "Cart", "acceptance": "make a"}]))
+    await (project.review("a") if is_seen else project.command("plan", TASK, "--yes"))
+    cart = project.state.entries["cart"]
+    assert (cart.acceptance == "make a", cart.proposed_acceptance == "make a") == (is_seen, not is_seen)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("words", [("plan", TASK, "--yes"), ("task", "approve", TASK)])
+async def test_an_approval_that_leaves_out_proposed_commands_says_so(project, words):
+    project.add(TASK, goal=True)
+    project.takes(agent("TASK_DONE", evidence=WORK, proposal=[{"id": "cart", "title": "Cart", "acceptance": "make a"}]))
+    shown = await typed("plan", TASK)
+    assert "will run" not in shown.stdout and "leaves out the acceptance commands" in shown.stderr
+    assert "swoosh task edit cart --acceptance 'make a'" in (await typed(*words)).stderr

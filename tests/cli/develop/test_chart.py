@@ -1,0 +1,50 @@
+"""``swoosh chart``: the picture, its output file, and the errors."""
+
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from cluster.cli.common.errors import UNKNOWN_OUTCOME_EXIT_CODE
+from cluster.config import packaged_chart
+from swoosh.drawing import build_diagram, render_dot, render_mermaid, render_svg
+from tests.helpers.needs import needs
+from tests.helpers.node.terminal import swoosh
+
+MACHINE = packaged_chart()
+
+
+def test_mermaid_and_dot_need_no_other_program(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", "")
+    for form, text in (("mermaid", render_mermaid(MACHINE)), ("dot", render_dot(MACHINE))):
+        done = swoosh("chart", "--format", form)
+        assert (done.exit_code, done.stdout) == (0, text)
+
+
+def test_without_graphviz_a_plainer_svg_is_drawn(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", "")
+    done = swoosh("chart")
+    assert done.exit_code == 0 and "Graphviz" in done.stderr
+    shown = "".join(ElementTree.fromstring(done.stdout).itertext())
+    drawn = [phase.name for box in build_diagram(MACHINE).boxes for region in box.regions for phase in region.phases]
+    assert len(drawn) > 20 and all(name in shown for name in drawn)
+
+
+def test_the_plain_drawing_marks_the_present_phase() -> None:
+    assert 'class="lit">▶ ELECT<' in render_svg(MACHINE, {"council": "ELECT"})
+
+
+@needs("dot")
+def test_svg_is_written_to_a_file(tmp_path: Path) -> None:
+    target = tmp_path / "machine.svg"
+    done = swoosh("chart", "--out", target)
+    assert (done.exit_code, done.output) == (0, "")
+    assert "EXECUTION" in target.read_text(encoding="utf-8")
+
+
+@pytest.mark.slow
+def test_a_live_picture_needs_a_cluster(unused_tcp_port: int) -> None:
+    done = swoosh("chart", "--live", "--endpoint", f"http://127.0.0.1:{unused_tcp_port}")
+    assert done.exit_code == UNKNOWN_OUTCOME_EXIT_CODE
+    assert done.stdout == ""
+    assert f"the request failed: http://127.0.0.1:{unused_tcp_port}: cannot connect; check" in done.stderr

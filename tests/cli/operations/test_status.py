@@ -1,0 +1,92 @@
+"""`swoosh status` learns of every member from one node."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from cluster.cli.operations.health_survey import (
+    HealthReport,
+    fetch_health_of_endpoints,
+    fetch_member_reports,
+    merge_member_reports,
+)
+from tests.helpers.node.terminal import listening, typed
+from tests.helpers.node.unreplicated_node import Desk
+
+
+async def test_one_node_tells_about_all_members() -> None:
+    desk = Desk()
+    desk.raft.down = {"n3"}
+    async with listening(desk) as endpoint:
+        assert set((await fetch_member_reports([endpoint], 5.0))[0]) == {"n1", "n2", "n3"}
+        found = await fetch_health_of_endpoints([endpoint], 5.0)
+    assert list(found.reports) == ["n1"] and found.unreachable_members == ["n3"]
+
+
+async def test_what_members_know_of_each_other_needs_the_token(tmp_path: Path) -> None:
+    desk = Desk(read_tokens=("sesame",))
+    desk.raft.down = {"n3"}
+    (tmp_path / "token").write_text("sesame")
+    async with listening(desk) as endpoint:
+        refused = await typed("status", "--endpoint", endpoint)
+        shown = await typed("status", "--endpoint", endpoint, "--token-file", tmp_path / "token")
+    assert "PROBLEM is incomplete" in refused.stderr and "PROBLEM is incomplete" not in shown.stderr
+    assert "was not asked" in shown.stdout and "was not asked" not in refused.stdout
+
+
+def test_a_cut_between_two_members_shows_although_others_reach_both() -> None:
+    well: HealthReport = {"role": "follower", "trouble": None}
+    away: HealthReport = {"role": "unknown", "trouble": "does not answer"}
+    found = {"n1": {"n1": well, "n2": well, "n3": well}, "n2": {"n1": well, "n2": well, "n3": away}}
+    assert {member: row["trouble"] for member, row in merge_member_reports(found).items()} == {
+        "n1": None,
+        "n2": None,
+        "n3": "n2 cannot reach it (does not answer)",
+    }
+    assert merge_member_reports({"n2": found["n2"]})["n3"]["trouble"] == "does not answer"
+    assert merge_member_reports({}) == {}
+
+
+async def test_a_removed_node_among_the_endpoints_is_named_and_not_believed() -> None:
+    member, removed = Desk(), Desk()
+    removed.greetings.is_removed, removed.raft.down = True, {"n2", "n3"}
+    async with listening(member) as first, listening(removed) as second:
+        alone = await typed("status", "--endpoint", second)
+        members, _ = await fetch_member_reports([second], 5.0)
+        kept = (await fetch_health_of_endpoints([first], 5.0)).exclude_removed_members()
+    assert "n1 was removed from the cluster" in alone.stderr and "n2" not in alone.stdout
+    assert (members, list(kept.reports), kept.removed) == ({}, ["n1"], ())
+
+
+@pytest.mark.slow
+async def test_a_node_of_another_cluster_is_named_and_not_believed() -> None:
+    member, stranger = Desk(), Desk(insecure=True, unready_reasons=["a stranger's problem"])
+    async with listening(stranger) as wrong, listening(member) as first, listening(member) as second:
+        for order in ((wrong, first, second), (first, second, wrong)):
+            shown = await typed("status", "--output", "json", *(f"--endpoint={each}" for each in order))
+            assert "a stranger's problem" not in shown.stdout
+            found = json.loads(shown.stdout)
+            assert (found["verdict"], found["nodes"]["n1"]["cluster_id"]) == ("degraded", member.cluster_id)
+            assert f"leads to the cluster {stranger.cluster_id}, not to {member.cluster_id}" in found["silent"][wrong]
+
+
+async def test_a_change_of_members_in_progress_is_shown() -> None:
+    desk = Desk()
+    desk.member_change.build_status = lambda: {
+        "members": ["n1", "n2", "n4"],
+        "waiting_for": {"n4": "cannot be reached"},
+    }
+    async with listening(desk) as endpoint:
+        shown = await typed("status", "--endpoint", endpoint)
+    assert "The members are changing to n1, n2, n4; n4 cannot be reached." in shown.stderr
+
+
+async def test_a_read_goes_on_to_a_member_after_a_removed_node() -> None:
+    member, removed = Desk(), Desk(has_caught_up=False)
+    member.begins("atlas")
+    async with listening(removed) as first, listening(member) as second:
+        shown = await typed("state", "--project", "atlas", "--endpoint", first, "--endpoint", second)
+    assert shown.exit_code == 0, shown.stderr
