@@ -56,7 +56,7 @@ def check_applied_revisions(directory: PlatformDirectory, applied: Iterable[str]
         if parts and not directory.cluster_id.startswith(parts["cluster"]):
             cause = (
                 f"the platform runs the cluster {parts['cluster']}…, but {path} describes {directory.cluster_id}. "
-                f"That is another cluster, and this one needs a place of its own in {directory.settings_path}; "
+                f"That is another cluster, and this one needs its own name or place in {directory.settings_path}; "
                 "or it was restored after this copy was made"
             )
         else:

@@ -5,10 +5,10 @@ set -eu
 
 run_on() { # MACHINES COMMAND
     ansible "$1" -i generated/inventory.yaml -i inventory.yaml --become --module-name shell --args \
-        "grep -q '^{{ cluster_id }} ' /etc/swoosh/revision || { echo This machine does not run {{ cluster_id }}; exit 1; }; $2"
+        "grep -q '^{{ cluster_id }} ' /etc/{{ cluster_prefix }}/revision || { echo This machine does not run {{ cluster_id }}; exit 1; }; $2"
 }
 
-unit=swoosh@${3:-}
+unit="{{ cluster_prefix }}@${3:-}"
 case $1:${2:-} in
     list:)
         output=$(run_on cluster_machines true 2>&1) || { echo "$output" >&2; exit 1; }

@@ -33,7 +33,7 @@
   become: true
   gather_facts: false
   tasks:
-    - name: Check that the nodes answer through the load balancer; if they do not, see journalctl -u swoosh-balancer
+    - name: Check that the nodes answer through the load balancer; if they do not, see journalctl -u {{ cluster_prefix }}-balancer
       vars:
         condition: reaches-{{ 'any' if lookup('env', 'ALLOW_OUTAGE') == '1' else 'all' }}
         arguments: ["{{ condition }}", "127.0.0.1:{{ cluster_port }}", "{{ lookup('env', 'WAIT_SECONDS') or '300' }}", "{{ cluster_id }}"]
@@ -44,20 +44,20 @@
       when: inventory_hostname in swoosh.balancers
 
     # systemd moves a dynamic user's folder into /var/lib/private, which it cannot do with a mounted disk.
-    - name: Check that a backup can be written to /var/lib/swoosh-backup
+    - name: Check that a backup can be written to /var/lib/{{ cluster_prefix }}-backup
       ansible.builtin.shell:
         cmd: |
           set -e
-          folder=/var/lib/swoosh-backup drop_in=/etc/systemd/system/swoosh-backup.service.d/disk.conf
+          folder=/var/lib/{{ cluster_prefix }}-backup drop_in=/etc/systemd/system/{{ cluster_prefix }}-backup.service.d/disk.conf
           if [ ! -e $drop_in ] && [ ! -L $folder ] && mountpoint -q $folder; then
-            grep -q ^swoosh-backup: /etc/passwd || useradd --system --home-dir $folder --shell /usr/sbin/nologin swoosh-backup
-            printf '%s\n' '[Service]' DynamicUser=no User=swoosh-backup PrivateTmp=yes NoNewPrivileges=yes RestrictSUIDSGID=yes > $drop_in
+            grep -q ^{{ cluster_prefix }}-backup: /etc/passwd || useradd --system --home-dir $folder --shell /usr/sbin/nologin {{ cluster_prefix }}-backup
+            printf '%s\n' '[Service]' DynamicUser=no User={{ cluster_prefix }}-backup PrivateTmp=yes NoNewPrivileges=yes RestrictSUIDSGID=yes > $drop_in
             systemctl daemon-reload
           fi
-          systemd-run --unit swoosh-backup-check --wait --pipe --collect \
-            -p User=swoosh-backup -p DynamicUser=$([ -e $drop_in ] && echo no || echo yes) \
-            -p StateDirectory=swoosh-backup -p StateDirectoryMode=0700 sh -s $folder/{{ cluster_id }} && exit
-          journalctl --unit swoosh-backup-check --lines 5 --output cat
+          systemd-run --unit {{ cluster_prefix }}-backup-check --wait --pipe --collect \
+            -p User={{ cluster_prefix }}-backup -p DynamicUser=$([ -e $drop_in ] && echo no || echo yes) \
+            -p StateDirectory={{ cluster_prefix }}-backup -p StateDirectoryMode=0700 sh -s $folder/{{ cluster_id }} && exit
+          journalctl --unit {{ cluster_prefix }}-backup-check --lines 5 --output cat
           exit 1
         stdin: "{{ lookup('file', 'check-folder.sh') }}"
       changed_when: false
@@ -66,11 +66,11 @@
     # The helper has no port to probe, and systemd restarts it whenever it exits.
     - name: Check that the helper keeps running; if it does not, remove the cause, and apply again
       ansible.builtin.shell: |
-        identify_run() { systemctl show --property InvocationID swoosh-helper; }
+        identify_run() { systemctl show --property InvocationID {{ cluster_prefix }}-helper; }
         before=$(identify_run)
         sleep {{ (lookup('env', 'WAIT_SECONDS') or 300) | int // 30 }}
-        systemctl is-active --quiet swoosh-helper && [ "$(identify_run)" = "$before" ] && exit 0
-        journalctl --unit swoosh-helper --lines 20 --output cat
+        systemctl is-active --quiet {{ cluster_prefix }}-helper && [ "$(identify_run)" = "$before" ] && exit 0
+        journalctl --unit {{ cluster_prefix }}-helper --lines 20 --output cat
         ! grep -qsx 1 /proc/sys/kernel/apparmor_restrict_unprivileged_userns ||
           echo 'AppArmor restricts user namespaces here, as on Ubuntu 24.04. For the sandbox, give bwrap a profile that allows them.'
         exit 1

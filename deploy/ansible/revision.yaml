@@ -8,9 +8,9 @@
     - name: Read the revision that was last applied
       become: true
       ansible.builtin.shell: |
-        [ -f /etc/swoosh/revision ] || exit 0
-        read -r cluster revision < /etc/swoosh/revision
-        if [ "$cluster" = {{ cluster_id }} ] || [ -n "$(ls /etc/swoosh/applied)" ]; then echo "$revision"; fi
+        [ -f /etc/{{ cluster_prefix }}/revision ] || exit 0
+        read -r cluster revision < /etc/{{ cluster_prefix }}/revision
+        if [ "$cluster" = {{ cluster_id }} ] || [ -n "$(ls /etc/{{ cluster_prefix }}/applied)" ]; then echo "$revision"; fi
       register: recorded
       changed_when: false
       ignore_unreachable: true

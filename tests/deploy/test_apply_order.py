@@ -6,6 +6,7 @@ Like a real node, a restarted one answers before it is ready, and is ready only 
 import json
 import os
 import shlex
+import shutil
 import subprocess
 import sys
 import threading
@@ -15,13 +16,14 @@ from uuid import uuid4
 
 import pytest
 
-from tests.deploy.directories import make_directory, prepare, read_yaml
+from tests.deploy.directories import edit, make_directory, prepare, read_yaml
 from tests.helpers.needs import needs
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600), needs("curl")]
 
 NODES = ["node-1", "node-2", "node-3"]
 OTHERS = ["balancer", "helper", "backup"]
+ORDER = ["node-1", "balancer", "node-2", "node-3", "helper", "backup"]
 DOCKER = """
 uninstall=uninstall
 check_platform() { :; }; prepare_nodes() { :; }; prepare_helper() { :; }; prepare_backup() { :; }
@@ -39,8 +41,12 @@ list_containers() {
 deploy() { systemctl restart "$1"; echo "running $(look_up "$1" "$digests")" > "$1.container"; }
 """
 SYSTEMCTL = """#!/bin/sh
+echo "$*" >> "$0.calls"
 for unit; do :; done
 case $1 in is-active | show | *restart) exec curl --silent --fail "$SUPERVISOR/$1/$unit" ;; esac
+"""
+SS = """#!/bin/sh
+[ "$2" != "sport = :${TAKEN_PORT:-}" ] || echo "LISTEN 0 511 *:$TAKEN_PORT *:* users:((\\"nginx\\",pid=$$,fd=6))"
 """
 
 
@@ -61,7 +67,7 @@ class Handler(BaseHTTPRequestHandler):
 class Machines:
     """All services run with outdated settings at first."""
 
-    def __init__(self, platform, folder):
+    def __init__(self, platform, folder, cluster_name=None):
         self.states, self.after_restart = dict.fromkeys(NODES + OTHERS, "ready"), {}
         self.restarts, self.fewest_ready = [], len(NODES)
         self.servers = [HTTPServer(("127.0.0.1", 0), Handler) for _ in NODES]
@@ -71,8 +77,10 @@ class Machines:
         addresses = [f"127.0.0.1:{server.server_port}" for server in self.servers]
         self.directory = make_directory(folder / "cluster", platform, addresses if platform == "systemd" else ())
         self.cluster_id = json.loads((self.directory / "cluster.json").read_text())["cluster_id"]
+        if cluster_name:
+            edit(self.directory / "inventory.yaml", "name: swoosh", f"name: {cluster_name}")
         (folder / "bin").mkdir()
-        for name, text in {"systemctl": SYSTEMCTL, "systemd-run": "#!/bin/sh\n"}.items():
+        for name, text in {"systemctl": SYSTEMCTL, "systemd-run": "#!/bin/sh\n", "ss": SS}.items():
             (folder / "bin" / name).write_text(text)
             (folder / "bin" / name).chmod(0o755)
         self.variables = {"PATH": f"{folder}/bin:{os.environ['PATH']}", "SUPERVISOR": addresses[0], "LC_ALL": "C.UTF-8"}
@@ -87,9 +95,9 @@ class Machines:
         """Let it work below ``folder``, without root, and with nothing left to install."""
         # The playbook's own paths have no spaces, so it does not quote them.
         self.descriptor = os.open(folder, os.O_RDONLY)
-        folder = Path(f"/proc/{os.getpid()}/fd/{self.descriptor}")
-        for path in generated.rglob("*.yaml"):
-            text = path.read_text().replace("/etc/", f"{folder}/etc/").replace("/opt/swoosh/", f"{folder}/opt/")
+        self.root = folder = Path(f"/proc/{os.getpid()}/fd/{self.descriptor}")
+        for path in (*generated.rglob("*.yaml"), generated / "neighbours.sh"):
+            text = path.read_text().replace("/etc/", f"{folder}/etc/").replace("/opt/", f"{folder}/opt/")
             path.write_text(text.replace("/var/lib/", f"{folder}/var/"))
         variables = read_yaml(generated / "inventory.yaml")["all"]["vars"]
         release = folder / variables["cluster_release"]
@@ -148,23 +156,23 @@ class Machines:
 
 
 SYSTEMD = pytest.param("systemd", marks=needs("ansible-playbook"))
+STAGING = pytest.param("systemd staging", marks=SYSTEMD.marks)
 
 
 @pytest.fixture(params=["swarm", pytest.param("systemd", marks=[*SYSTEMD.marks, pytest.mark.extended])])
 def machines(request, tmp_path):
-    made = Machines(request.param, tmp_path)
+    platform, *cluster_name = request.param.split()
+    made = Machines(platform, tmp_path, *cluster_name)
     yield made
-    if request.param == "systemd":
+    if platform == "systemd":
         os.close(made.descriptor)
     for server in made.servers:
         server.shutdown()
         server.server_close()
 
 
-@pytest.mark.parametrize("machines", ["swarm", SYSTEMD], indirect=True)
 def test_each_node_restarts_after_the_last_is_ready_and_only_once(machines):
-    order = ["node-1", "balancer", "node-2", "node-3", "helper", "backup"]
-    assert machines.apply(FIRST_STATE="starting-running") == (True, order), "even before Docker's first health check"
+    assert machines.apply(FIRST_STATE="starting-running") == (True, ORDER), "even before Docker's first health check"
     assert machines.fewest_ready == 2
     assert machines.apply() == (True, [])
 
@@ -214,3 +222,61 @@ def test_another_cluster_is_uninstalled_only_by_its_id(machines, tmp_path):
     assert not machines.apply()[0] and unit.exists() and "-e old_cluster=swoosh-other" in machines.output
     machines.arguments += ["-e", "old_cluster=swoosh-other"]
     assert machines.apply()[0] and not unit.exists()
+
+
+def install_stopped_cluster(root, port):
+    """Put the files of a cluster with the default name below ``root``, as the playbook does. Return its id."""
+    directory = make_directory(root.resolve() / "production", "systemd", ["a.example"])
+    edit(directory / "inventory.yaml", "port: 8800", f"port: {port}")
+    generated = prepare(directory)
+    variables = read_yaml(generated / "inventory.yaml")["all"]["vars"]
+    files = {"/etc/swoosh/revision": f"{variables['cluster_id']} r1\n", "/opt/swoosh/releases/old/installed": ""}
+    for service in variables["cluster_services"]:
+        drop_in = (generated / f"drop-ins/{service['name']}.conf").read_text().replace("/etc/", f"{root}/etc/")
+        files[f"/etc/systemd/system/{service['name']}.service.d/cluster.conf"] = drop_in
+        files[f"/etc/swoosh/applied/{service['unit']}"] = service["digest"]
+        if service["kind"] == "balancer":
+            files[f"{service['bundles'][0]['path']}/haproxy.cfg"] = (generated / "balancer/haproxy.cfg").read_text()
+    for name, text in files.items():
+        (path := root / name[1:]).parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+    shutil.rmtree(directory)
+    return variables["cluster_id"]
+
+
+def read_installed_files(root):
+    paths = (path for top in ("etc", "opt") for path in (root / top).rglob("*"))
+    return {path: path.read_text() for path in paths if path.is_file() and not path.is_symlink()}
+
+
+@pytest.mark.parametrize("machines", [STAGING], indirect=True)
+def test_a_second_cluster_needs_free_ports_restarts_in_order_and_leaves_the_first_alone(machines, tmp_path):
+    production = install_stopped_cluster(machines.root, port=8800)
+    before = read_installed_files(tmp_path)
+    assert machines.apply() == (False, []) and f"8800 belongs to the cluster {production}" in machines.output
+    assert read_installed_files(tmp_path) == before
+
+    install_stopped_cluster(machines.root, port=8801)
+    before = read_installed_files(tmp_path)
+    assert machines.apply() == (True, ORDER) and machines.fewest_ready == 2
+    assert machines.apply(seconds=0) == (True, [])
+    assert len(list(tmp_path.glob("etc/systemd/system/swoosh_staging*/cluster.conf"))) == 6
+    machines.arguments += ["--tags", "uninstall"]
+    assert machines.apply()[0] and not list(tmp_path.glob("etc/systemd/system/swoosh_staging*/cluster.conf"))
+    assert read_installed_files(tmp_path).items() >= before.items()
+    assert "swoosh" not in (tmp_path / "bin/systemctl.calls").read_text().replace("swoosh_staging", "")
+
+
+@pytest.mark.parametrize("machines", [STAGING], indirect=True)
+def test_each_collision_on_a_machine_comes_with_its_advice(machines):
+    def check(*words):
+        command = ["sh", machines.directory / "generated/neighbours.sh", *map(str, words)]
+        return subprocess.check_output(command, env=machines.variables | {"TAKEN_PORT": "443"}, text=True)
+
+    production = install_stopped_cluster(machines.root, port=8800)
+    assert check("swoosh", production, 8800, 8080, 8180, 8800) == ""
+    assert check("swoosh_staging", "new", 8801, 8081, 8181, 8801) == ""
+    assert check("swoosh_staging", "new", 8801, 8080, 8180, 8801).count("--at HOST:PORT") == 2
+    assert "another program (nginx). Choose another `port`" in check("swoosh_staging", "new", 443, 443)
+    assert "both need the port 8081" in check("swoosh_staging", "new", 8081, 8081, 8181, 8081)
+    assert check("swoosh_renamed", production, 8801, 8801).endswith("again: name: swoosh\n")

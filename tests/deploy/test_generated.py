@@ -23,7 +23,7 @@ from chaos.live.outside import Haproxy
 from cluster.chaos.programs import find_free_port
 from cluster.directory import conversion
 from cluster.directory.opening import open_directory
-from cluster.directory.platforms.platform import PlatformName, find_deploy_path
+from cluster.directory.platforms.platform import PlatformName, find_deploy_path, read_deploy_folder
 from cluster.directory.platforms.wheel import pack_wheel, render_constraints
 from cluster.runtime.clock import SystemClock
 from tests.deploy.directories import add_tls, edit, make_directory, prepare, read_yaml
@@ -163,6 +163,23 @@ def test_systemd_accepts_the_units_with_their_drop_ins(secured, tmp_path):
     run("systemd-analyze", "verify", *(units / name for name in names))
 
 
+@pytest.mark.slow
+def test_under_systemd_only_a_cluster_with_a_name_has_other_units_users_and_folders(secured, tmp_path):
+    def read_units(generated):
+        return {path.name: path.read_text() for name in ("units", "drop-ins") for path in (generated / name).iterdir()}
+
+    directory = shutil.copytree(secured["systemd"].parent, tmp_path / "cluster")
+    edit(directory / "inventory.yaml", " name: swoosh", " # name: staging")  # release 0.11.0 wrote no name
+    usual = read_units(prepare(directory))
+    assert usual == read_units(secured["systemd"])
+    assert all(usual[name].encode() == text for name, text in read_deploy_folder("systemd", into=".").items())
+    edit(directory / "inventory.yaml", "# name:", "name:")
+    named = read_units(prepare(directory))
+    assert named.keys() == {name.replace("swoosh", "swoosh_staging") for name in usual}
+    text = re.sub(r"(?m)^#.*|bin/swoosh |/swoosh\.toml|swoosh-[0-9a-f]{8}", "", "".join(named.values()))
+    assert not re.findall(r".*swoosh(?!_staging).*|.*=haproxy\n|bin/swoosh.*", text)
+
+
 def test_under_systemd_the_helper_leaves_no_credentials_in_its_home(secured, tmp_path):
     (home := tmp_path / "swoosh-helper").mkdir()
     for name in (".git-credentials", ".own"):
@@ -230,6 +247,7 @@ def test_an_edit_changes_only_the_services_that_it_concerns(tmp_path):
         ("swarm", "docker.yaml", "subnet: 10", "subnet: 1000", "IPv4 or IPv6 network"),
         ("swarm", "docker.yaml", "disks: {}", "disks: {node1: /mnt/a}", "correct or remove node1"),
         ("systemd", "inventory.yaml", "wheel: null", "wheel: gone.whl", "No such file"),
+        ("systemd", "inventory.yaml", "name: swoosh", "name: a-helper", "digits and underscores"),
     ],
 )
 def test_a_mistake_in_the_settings_is_named(secured, tmp_path, platform, file, old, new, message):

@@ -127,6 +127,30 @@ def check_systemd():
     check_monitoring_and_chaos("m2")
 
 
+def check_rehearsal_under_systemd():
+    def describe_first_cluster():
+        units = "'swoosh@*' swoosh-balancer swoosh-helper"
+        script = f"systemctl show -p InvocationID {units} | sort; ls /etc/swoosh/* /opt/swoosh/*"
+        return [run(machine, script) for machine in ("m1", "m2", "m3")]
+
+    before = describe_first_cluster()
+    run("m2", "swoosh init s --for systemd --at m1:8081 --at m2:8081 --at m3:8081")
+    assert "needs its own name" in run("m2", "s/apply", code=1)
+    run("m2", "sed -i 's/ name: .*/ name: staging/; s/helper_options: .*/helper_options: []/' s/inventory.yaml")
+    assert "8800 belongs to the cluster swoosh-" in run("m2", "s/apply", code=2)
+    run("m2", "test ! -e /opt/swoosh_staging; sed -i 's/ port: .*/ port: 8801/' s/inventory.yaml; swoosh prepare s")
+    run("m3", "scp -q $(ls /var/lib/swoosh-backup/*/*.tar.gz | tail -1) m2:fetched.tar.gz")
+    run("m2", "swoosh restore s fetched.tar.gz --yes; s/apply; swoosh bootstrap s; swoosh status --cluster s")
+    run("m3", "systemctl start swoosh_staging-backup; ls /var/lib/swoosh_staging-backup/*/*.tar.gz")
+    assert "Permission denied" in run("m3", "runuser -u swoosh_staging ls /var/lib/swoosh", code=2)
+    run("m2", "cd s; CHAOS_HOST=m1 sh generated/fault.sh cause stop node-1")
+    assert "inactive" in run("m1", "systemctl is-active swoosh_staging@node-1", code=3)
+    run("m2", "cp -a s renamed; sed -i 's/ name: .*/ name: other/' renamed/inventory.yaml")
+    assert "again: name: staging" in run("m2", "renamed/apply", code=2)
+    run("m2", "c/apply; s/apply --tags uninstall; swoosh status --cluster c; ls /var/lib/swoosh_staging/*/node-2")
+    assert describe_first_cluster() == before
+
+
 def test_each_platform_is_monitored_and_survives_faults_and_mistakes():
     """This is one test, since there is one set of machines."""
     control("down")
@@ -139,5 +163,6 @@ def test_each_platform_is_monitored_and_survives_faults_and_mistakes():
         check_swarm()
         check_loss_of_the_only_manager()
         check_systemd()
+        check_rehearsal_under_systemd()
     finally:
         control("down")

@@ -14,7 +14,7 @@ from pathlib import Path
 from cluster.config.values import Address, Misconfigured
 from cluster.directory.platforms import docker
 from cluster.directory.platforms.balancer import render_balancer
-from cluster.directory.platforms.docker import Definition, DockerSettings, Service, ServiceKind
+from cluster.directory.platforms.docker import Definition, DockerSettings, Service
 from cluster.directory.platforms.platform import (
     HTTP_PORT,
     ClusterDescription,
@@ -22,6 +22,7 @@ from cluster.directory.platforms.platform import (
     NodeLocation,
     Platform,
     PlatformName,
+    ServiceKind,
 )
 from cluster.directory.platforms.prometheus import render_prometheus_files
 from cluster.directory.platforms.yaml_files import read_settings, render_yaml

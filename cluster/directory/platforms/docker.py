@@ -9,7 +9,6 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from enum import StrEnum
 from ipaddress import ip_network
 from typing import Annotated, Any
 
@@ -30,6 +29,7 @@ from cluster.directory.platforms.platform import (
     NodeDescription,
     NodeLocation,
     PlatformName,
+    ServiceKind,
     build_client_variables,
     build_node_variables,
     find_deploy_path,
@@ -55,15 +55,6 @@ Definition = dict[str, Any]
 Port = Annotated[int, msgspec.Meta(ge=1, le=65_535)]
 Disk = Annotated[str, msgspec.Meta(pattern=r"^(\w[\w.-]+|\.?/[^:$]+)$")]
 """Is the name of a volume, or the path of a folder."""
-
-
-class ServiceKind(StrEnum):
-    """Lists the parts of a cluster."""
-
-    NODE = "node"
-    BALANCER = "balancer"
-    HELPER = "helper"
-    BACKUP = "backup"
 
 
 class DockerSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -128,7 +119,8 @@ image: {quote_yaml(deployment.image or "swoosh:latest")}
 # A second cluster on the same machines needs its own name, port, subnet and network.
 name: swoosh
 
-# Your commands reach the load balancer at this address. Docker publishes the port on every interface.
+# Your commands and invited machines reach the load balancer at this address. For other machines, host must be a name
+# or address that they can reach. Docker publishes the port on every interface.
 host: {quote_yaml(host)}
 port: {PUBLIC_PORT}
 

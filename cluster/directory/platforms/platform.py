@@ -44,6 +44,15 @@ class PlatformName(StrEnum):
     SYSTEMD = "systemd"
 
 
+class ServiceKind(StrEnum):
+    """Lists the parts of a cluster."""
+
+    NODE = "node"
+    BALANCER = "balancer"
+    HELPER = "helper"
+    BACKUP = "backup"
+
+
 @dataclass(frozen=True, slots=True)
 class NodeLocation:
     """Says where a node runs."""

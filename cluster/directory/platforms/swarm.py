@@ -17,7 +17,7 @@ from cluster.config.values import Address, Misconfigured, is_host_name
 from cluster.directory.platforms import docker
 from cluster.directory.platforms.balancer import render_balancer
 from cluster.directory.platforms.bundles import compute_short_digest
-from cluster.directory.platforms.docker import Definition, DockerSettings, Port, Service, ServiceKind
+from cluster.directory.platforms.docker import Definition, DockerSettings, Port, Service
 from cluster.directory.platforms.platform import (
     HTTP_PORT,
     ClusterDescription,
@@ -25,6 +25,7 @@ from cluster.directory.platforms.platform import (
     NodeLocation,
     Platform,
     PlatformName,
+    ServiceKind,
 )
 from cluster.directory.platforms.prometheus import render_prometheus_files
 from cluster.directory.platforms.yaml_files import quote_yaml, read_settings, render_yaml

@@ -1,7 +1,8 @@
 """Runs a cluster under systemd, with the playbook in deploy/ansible.
 
 The playbook installs the units of deploy/systemd. This module gives each a drop-in that names its release and its
-files, and lists them in a second inventory beside the user's.
+files, and lists them in a second inventory beside the user's. A cluster with a name of its own gets its own copies of
+the units, and its own users and folders, so clusters on one machine share only the system's packages.
 """
 
 from __future__ import annotations
@@ -28,6 +29,7 @@ from cluster.directory.platforms.platform import (
     NodeDescription,
     NodeLocation,
     Platform,
+    ServiceKind,
     build_client_variables,
     build_node_variables,
     read_deploy_folder,
@@ -38,8 +40,9 @@ from cluster.directory.platforms.prometheus import render_prometheus_files
 from cluster.directory.platforms.wheel import pack_wheel, render_constraints
 from cluster.directory.platforms.yaml_files import quote_yaml, read_settings, render_yaml
 
-FILES_PATH, RELEASES_PATH = "/etc/swoosh/files", "/opt/swoosh/releases"
-_HELPER_HOME = "%S/swoosh-helper"
+_DEFAULT_NAME = "swoosh"
+_PREFIX_IN_UNITS = re.compile(r"(?<!bin/)(?<!`)\bswoosh\b(?!\.)")
+"""Matches the word in the names of units, users and folders, but not the program or `swoosh.toml`."""
 _PEER_OFFSET = PEER_PORT - HTTP_PORT
 _Folder = Annotated[str, msgspec.Meta(pattern=r"^/[\w./-]+$")]
 
@@ -51,12 +54,32 @@ class SystemdSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     balancers: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
     helpers: tuple[str, ...]
     backups: tuple[str, ...]
+    name: str = _DEFAULT_NAME
     port: Annotated[int, msgspec.Meta(ge=1, le=65_535)] = PUBLIC_PORT
     balancer_rate_per_ip: Annotated[int, msgspec.Meta(ge=0)] = 0
     helper_options: tuple[str, ...] = ()
     disks: dict[str, _Folder] = {}
     converted_disks: dict[str, _Folder] = {}
     wheel: str | None = None
+
+    def __post_init__(self) -> None:
+        # A user's name has at most 31 characters. With hyphens, `a-helper` would get the folder of the helper of `a`.
+        if not re.fullmatch(r"[a-z0-9_]{1,15}", self.name):
+            raise ValueError("name: expected up to 15 lower-case letters, digits and underscores")
+
+    @property
+    def prefix(self) -> str:
+        """Return the word with which the names of the cluster's units, users and folders begin."""
+        return self.name if self.name == _DEFAULT_NAME else f"{_DEFAULT_NAME}_{self.name}"
+
+    @property
+    def balancer_user(self) -> str:
+        """Return the user that runs HAProxy, and so can read the key for TLS."""
+        return "haproxy" if self.name == _DEFAULT_NAME else f"{self.prefix}-balancer"
+
+    def locate_bundle(self, bundle: Bundle) -> str:
+        """Return the folder of ``bundle`` on the machines."""
+        return f"/etc/{self.prefix}/files/{bundle.name}"
 
 
 class _Variables(msgspec.Struct):
@@ -75,12 +98,14 @@ class _Inventory(msgspec.Struct):
 class _Service:
     """Describes a service on one machine."""
 
+    kind: ServiceKind
     name: str
     machine: str
     lines: Sequence[str]
     """These form the section [Service] of its drop-in."""
     bundles: Mapping[Bundle, str]
     """Maps its files to the group that may read them. systemd itself hands over those of `root`, as credentials."""
+    ports: tuple[int, ...] = ()
     node: str | None = None
 
 
@@ -111,6 +136,11 @@ class Systemd(Platform):
 all:
   vars:
     swoosh:
+      # Choose this before the first apply. A second cluster on the same machines needs its own name and port, and other
+      # ports for its nodes: swoosh init --at HOST:8081. With the name staging, its units, users and folders have
+      # swoosh_staging in place of swoosh, as in /var/lib/swoosh_staging-backup.
+      name: {_DEFAULT_NAME}
+
       # These machines run HAProxy. Their IP addresses belong in http.trusted_proxies of config/swoosh.toml.
       balancers: {quote_yaml(machines)}
       port: {PUBLIC_PORT}
@@ -154,18 +184,21 @@ all:
             raise Misconfigured(f"{self.settings_file}: disks: correct or remove {unknown[0]}, which is no node")
         balancer, files = render_balancer(cluster, addresses, settings.port, rate_per_ip=settings.balancer_rate_per_ip)
         wheel, release_files = _read_release(cluster.directory, settings)
-        release = f"{RELEASES_PATH}/{compute_short_digest(release_files.get(f'release/{wheel}'))}"
+        release = f"/opt/{settings.prefix}/releases/{compute_short_digest(release_files.get(f'release/{wheel}'))}"
         services = list(_define_services(cluster, settings, balancer, f"{release}/bin/swoosh"))
-        units = read_deploy_folder("systemd", into=".")
+        units = _render_units(settings)
+        users = {settings.prefix, f"{settings.prefix}-helper", settings.balancer_user}
         variables = {
             "cluster_revision": cluster.revision,
             "cluster_id": cluster.cluster_id,
+            "cluster_prefix": settings.prefix,
+            "cluster_users": sorted(users - {"haproxy"}),  # its package creates that one
             "cluster_addresses": [f"{name}={format_address(address)}" for name, address in addresses.items()],
             "cluster_port": settings.port,
             "cluster_wheel": wheel,
             "cluster_release": release,
             "cluster_warnings": list(_list_warnings(cluster, settings)),
-            "cluster_services": [_describe_service(each, units) for each in services],
+            "cluster_services": [_describe_service(settings, each, units) for each in services],
         }
         machines = dict.fromkeys(each.machine for each in services)
         groups = {"cluster_machines": {"hosts": machines}, "finished_machines": None}
@@ -216,27 +249,29 @@ def _define_services(
 ) -> Iterator[_Service]:
     for node in cluster.nodes:
         yield _define_node(cluster, settings, node, program)
+    name, lines = f"{settings.prefix}-balancer", [f"Environment=FILES={settings.locate_bundle(balancer)}"]
     for machine in settings.balancers:
-        yield _Service("swoosh-balancer", machine, [f"Environment=FILES={_locate(balancer)}"], {balancer: "haproxy"})
+        yield _Service(ServiceKind.BALANCER, name, machine, lines, {balancer: settings.balancer_user}, (settings.port,))
 
     urls = (build_balancer_url(cluster, (machine, settings.port)) for machine in settings.balancers)
     variables = build_client_variables(cluster, *urls)
     endpoints = ["EnvironmentFile=", *(f'Environment="{name}={value}"' for name, value in variables.items())]
     keys, options = bundle_file_set(cluster, cluster.helper), map(quote_yaml, settings.helper_options)
-    lines = [*_render_start(" ".join([program, "helper --key %d/helper.pem", *options]), keys), *endpoints]
+    name = f"{settings.prefix}-helper"
+    lines = [*_render_start(settings, " ".join([program, "helper --key %d/helper.pem", *options]), keys), *endpoints]
     for file in (file for file in keys.files if file.startswith(".")):  # these are in its home only while it runs
         lines += [
-            f'ExecStartPre=+install -o swoosh-helper -g swoosh-helper -m 600 "{_locate(keys)}/{file}" {_HELPER_HOME}/',
-            f'ExecStopPost=rm -f "{_HELPER_HOME}/{file}"',
+            f'ExecStartPre=+install -o {name} -g {name} -m 600 "{settings.locate_bundle(keys)}/{file}" %S/{name}/',
+            f'ExecStopPost=rm -f "%S/{name}/{file}"',
         ]
     for machine in settings.helpers:
-        yield _Service("swoosh-helper", machine, lines, {keys: "root"})
+        yield _Service(ServiceKind.HELPER, name, machine, lines, {keys: "root"})
 
-    keys = bundle_file_set(cluster, cluster.backup)
-    command = f"{program} snapshot save %S/swoosh-backup/{cluster.cluster_id}/ --keep 14 --key %d/backup.pem"
-    lines = [*_render_start(command, keys), *endpoints, "Restart=on-failure", "RestartSec=5min"]
+    name, keys = f"{settings.prefix}-backup", bundle_file_set(cluster, cluster.backup)
+    command = f"{program} snapshot save %S/{name}/{cluster.cluster_id}/ --keep 14 --key %d/backup.pem"
+    lines = [*_render_start(settings, command, keys), *endpoints, "Restart=on-failure", "RestartSec=5min"]
     for machine in settings.backups:
-        yield _Service("swoosh-backup", machine, lines, {keys: "root"})
+        yield _Service(ServiceKind.BACKUP, name, machine, lines, {keys: "root"})
 
 
 def _define_node(
@@ -244,7 +279,8 @@ def _define_node(
 ) -> _Service:
     name, (machine, port) = node.location.name, node.location.http
     config, keys = bundle_file_set(cluster, cluster.config), bundle_file_set(cluster, node.secrets)
-    folder = f"swoosh/{cluster.cluster_id}/{name}"  # so a restored cluster gets new folders, and the old ones stay
+    prefix, ports = settings.prefix, (port, node.location.peer[1])
+    folder = f"{prefix}/{cluster.cluster_id}/{name}"  # so a restored cluster gets new folders, and the old ones stay
     variables = build_node_variables(name, secrets="%d", data=settings.disks.get(name, f"%S/{folder}"))
     for variable, listen, own in (
         ("SWOOSH_HTTP_LISTEN", cluster.settings.http.listen, port),
@@ -252,39 +288,49 @@ def _define_node(
     ):
         variables[variable] = format_address((parse_address(listen)[0], own))
     lines = [
-        *_render_start(f"{program} serve --config {_locate(config)}/swoosh.toml", keys),
+        *_render_start(settings, f"{program} serve --config {settings.locate_bundle(config)}/swoosh.toml", keys),
         *(f"Environment={variable}={value}" for variable, value in variables.items()),
-        *(() if name in settings.disks else ("StateDirectory=", f"StateDirectory=swoosh {folder}")),
+        *(() if name in settings.disks else ("StateDirectory=", f"StateDirectory={prefix} {folder}")),
     ]
-    return _Service(f"swoosh@{name}", machine, lines, {config: "swoosh", keys: "root"}, name)
+    return _Service(ServiceKind.NODE, f"{prefix}@{name}", machine, lines, {config: prefix, keys: "root"}, ports, name)
 
 
-def _locate(bundle: Bundle) -> str:
-    return f"{FILES_PATH}/{bundle.name}"
+def _render_units(settings: SystemdSettings) -> dict[str, bytes]:
+    """Return the files of deploy/systemd, with this cluster's names."""
+
+    def rename(text: str) -> str:
+        renamed = _PREFIX_IN_UNITS.sub(settings.prefix, text)
+        return re.sub(r"(?m)^(User|Group)=haproxy$", rf"\1={settings.balancer_user}", renamed)
+
+    units = read_deploy_folder("systemd", into=".")
+    return {rename(name): rename(text.decode()).encode() for name, text in units.items()}
 
 
-def _render_start(command: str, keys: Bundle) -> list[str]:
+def _render_start(settings: SystemdSettings, command: str, keys: Bundle) -> list[str]:
     """Return the lines that replace a unit's command and credentials.
 
     Files such as `.git-credentials` are left out, since the helper's sandbox hides them only in its home.
     """
-    credentials = (f"LoadCredential={file}:{_locate(keys)}/{file}" for file in keys.files if not file.startswith("."))
+    folder = settings.locate_bundle(keys)
+    credentials = (f"LoadCredential={file}:{folder}/{file}" for file in keys.files if not file.startswith("."))
     return ["ExecStart=", f"ExecStart={command}", "LoadCredential=", *credentials]
 
 
-def _describe_service(service: _Service, all_units: Mapping[str, bytes]) -> dict[str, Any]:
+def _describe_service(settings: SystemdSettings, service: _Service, all_units: Mapping[str, bytes]) -> dict[str, Any]:
     """Describe a service for the playbook."""
-    kind = service.name.removesuffix(service.node or "")
-    units = {path: text for path, text in all_units.items() if Path(path).stem == kind}
+    stem = service.name.removesuffix(service.node or "")
+    units = {path: text for path, text in all_units.items() if Path(path).stem == stem}
     return {
+        "kind": service.kind,
         "name": service.name,
         "machine": service.machine,
+        "ports": service.ports,
         "node": service.node,
-        "unit": f"{service.name}.{'timer' if f'{kind}.timer' in units else 'service'}",
+        "unit": f"{service.name}.{'timer' if f'{stem}.timer' in units else 'service'}",
         "unit_files": list(units),
         "digest": compute_short_digest((service.lines, units)),
         "bundles": [
-            {"path": _locate(bundle), "group": group, "pack": bundle.build_pack_command()}
+            {"path": settings.locate_bundle(bundle), "group": group, "pack": bundle.build_pack_command()}
             for bundle, group in service.bundles.items()
         ],
     }

@@ -6,13 +6,33 @@
     quiet: true
   run_once: true
 
+- name: Look for other clusters, and for ports that are taken
+  vars:
+    ports: "{{ cluster_services | selectattr('machine', '==', inventory_hostname) | map(attribute='ports') | flatten }}"
+  ansible.builtin.command:
+    cmd: sh -s {{ cluster_prefix }} {{ cluster_id }} {{ cluster_port }} {{ ports | join(' ') }}
+    stdin: "{{ lookup('file', 'neighbours.sh') }}"
+  register: collisions
+  changed_when: false
+  check_mode: false
+
+- name: Check that the cluster fits on all its machines
+  vars:
+    machines: "{{ ansible_play_hosts | map('extract', hostvars) | selectattr('collisions.stdout') | map(attribute='inventory_hostname') | list }}"
+    reasons: "{{ machines | map('extract', hostvars, ['collisions', 'stdout_lines']) | flatten | unique | list }}"
+  ansible.builtin.assert:
+    that: machines | length == 0
+    fail_msg: "Nothing was changed, since {{ cluster_id }} does not fit on {{ machines | join(', ') }}. {{ reasons | join(' ') }}"
+    quiet: true
+  run_once: true
+
 - name: Look at the machine
   ansible.builtin.shell: |
-    ls -d /etc/swoosh/files/* {{ cluster_release }}/installed
+    ls -d /etc/{{ cluster_prefix }}/files/* {{ cluster_release }}/installed
     for unit in {{ cluster_services | map(attribute='unit') | unique | join(' ') }}; do
-      systemctl is-active --quiet "$unit" && echo "$unit" && cat "/etc/swoosh/applied/$unit"
+      systemctl is-active --quiet "$unit" && echo "$unit" && cat "/etc/{{ cluster_prefix }}/applied/$unit"
     done
-    cat /etc/swoosh/machines /etc/swoosh/revision
+    cat /etc/{{ cluster_prefix }}/machines /etc/{{ cluster_prefix }}/revision
     exit 0
   register: present
   changed_when: false
@@ -22,7 +42,7 @@
   ansible.builtin.set_fact:
     outdated: "{{ changed | list }}"
     down: "{{ changed | rejectattr('unit', 'in', present.stdout_lines) | list }}"
-    names: "{{ changed | map(attribute='name') | list }}"
+    kinds: "{{ changed | map(attribute='kind') | list }}"
   vars:
     changed: "{{ cluster_services | selectattr('machine', '==', inventory_hostname) | rejectattr('digest', 'in', present.stdout_lines) | list }}"
 
@@ -50,7 +70,7 @@
         home: /var/lib/{{ item }}
         create_home: false
         shell: /usr/sbin/nologin
-      loop: [swoosh, swoosh-helper]
+      loop: "{{ cluster_users }}"
 
     - name: Copy the wheel
       ansible.builtin.copy:
@@ -72,7 +92,7 @@
   ansible.builtin.package:
     name: "{{ packages }}"
   vars:
-    packages: "{{ (['haproxy'] if 'swoosh-balancer' in names else []) + (['git', 'bubblewrap'] if 'swoosh-helper' in names else []) }}"
+    packages: "{{ (['haproxy'] if 'balancer' in kinds else []) + (['git', 'bubblewrap'] if 'helper' in kinds else []) }}"
   when: packages | length > 0
 
 - name: Copy the units
@@ -86,7 +106,7 @@
   ansible.builtin.shell:
     cmd: |
       set -e
-      install -d -m 0711 /etc/swoosh /etc/swoosh/files
+      install -d -m 0711 /etc/{{ cluster_prefix }} /etc/{{ cluster_prefix }}/files
       install -d -m 0750 {{ item.path }}.new
       base64 -d | tar -xmf - -C {{ item.path }}.new
       chgrp -R {{ item.group }} {{ item.path }}.new

@@ -11,8 +11,8 @@
   ansible.builtin.shell:
     cmd: |
       set -e
-      : > /etc/swoosh/applied/{{ service.unit }}
-      {% if service.name == 'swoosh-helper' %}
+      : > /etc/{{ cluster_prefix }}/applied/{{ service.unit }}
+      {% if service.kind == 'helper' %}
       systemctl stop {{ service.unit }} # only the old drop-in knows which files to remove from the home
       {% endif %}
       mkdir -p /etc/systemd/system/{{ service.name }}.service.d
@@ -21,7 +21,7 @@
       systemctl daemon-reload
       systemctl reset-failed {{ service.unit }} || true
       systemctl reload-or-restart {{ service.unit }}
-      echo {{ service.digest }} > /etc/swoosh/applied/{{ service.unit }}
+      echo {{ service.digest }} > /etc/{{ cluster_prefix }}/applied/{{ service.unit }}
     stdin: "{{ lookup('file', 'drop-ins/' ~ service.name ~ '.conf') }}"
   delegate_to: "{{ service.machine }}"
 

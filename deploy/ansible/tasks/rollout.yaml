@@ -25,15 +25,16 @@
     that: 4 not in survey.results | map(attribute='rc')
     fail_msg: >-
       Another cluster still runs here: {{ survey.results | selectattr('rc', '==', 4) | map(attribute='stdout') | first | default('') }}.
-      If {{ cluster_id }} replaces it, stop it first, which keeps its data: apply --tags uninstall
+      To run {{ cluster_id }} beside it, see `name` in inventory.yaml.
+      To replace it, stop it first, which keeps its data: apply --tags uninstall
     quiet: true
 
 - name: Record the revision
   ansible.builtin.shell: |
     set -e
-    mkdir -p /etc/swoosh/applied
-    echo {{ cluster_id }} {{ cluster_revision }} > /etc/swoosh/revision
-    printf 'machine %s\n' {{ groups.cluster_machines | map('quote') | join(' ') }} >> /etc/swoosh/machines
+    mkdir -p /etc/{{ cluster_prefix }}/applied
+    echo {{ cluster_id }} {{ cluster_revision }} > /etc/{{ cluster_prefix }}/revision
+    printf 'machine %s\n' {{ groups.cluster_machines | map('quote') | join(' ') }} >> /etc/{{ cluster_prefix }}/machines
   delegate_to: "{{ item }}"
   loop: "{{ ansible_play_hosts }}"
   when: cluster_id ~ ' ' ~ cluster_revision not in hostvars[item].present.stdout_lines
@@ -45,7 +46,7 @@
   vars:
     ready: "{{ survey.results | selectattr('rc', '==', 0) | map(attribute='item') | list }}"
     unready: "{{ all_outdated | selectattr('node') | reject('in', ready) | list }}"
-    balancers: "{{ all_outdated | selectattr('name', '==', 'swoosh-balancer') | list }}"
+    balancers: "{{ all_outdated | selectattr('kind', '==', 'balancer') | list }}"
     others: "{{ all_outdated | rejectattr('node') | reject('in', balancers) | list }}"
   loop: "{{ unready + ready[:1] + balancers + ready[1:] + others }}"
   loop_control: {loop_var: service, label: "{{ service.name }}"}
