@@ -8,7 +8,7 @@ from cluster.directory.summary import NodeRow
 
 PEER_PORT_OFFSET = 100
 MAX_PORT = 65_535
-_LOOPBACK_HOSTS = ("127.0.0.1", "::1", "localhost")
+LOOPBACK_HOSTS = ("127.0.0.1", "::1", "localhost")
 
 
 def derive_peer_address(http: Address) -> Address:
@@ -25,7 +25,7 @@ def derive_http_address(peer: Address) -> Address:
 
 def derive_listen_address(address: Address) -> Address:
     """Return where a node that is reached at ``address`` listens: on every interface, unless that is a loopback one."""
-    return address if address[0] in _LOOPBACK_HOSTS else ("", address[1])
+    return address if address[0] in LOOPBACK_HOSTS else ("", address[1])
 
 
 def build_node_row(node: NodeLocation, config: str, *, joining: bool = False) -> NodeRow:

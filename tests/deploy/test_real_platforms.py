@@ -71,8 +71,14 @@ def check_compose():
     run("m0", f"swoosh init c --for compose {IMAGE}; {ADD_TLS} mkdir /backups")
     run("m0", "sed -i 's|^disks: .*|disks: {backup: /backups}|' c/docker.yaml")
     assert "Permission denied" in run("m0", "c/apply", code=1)
-    run("m0", "swoosh bootstrap c; chown 10001 /backups; c/apply; docker restart swoosh-backup-1")
+    run("m0", "swoosh bootstrap c; docker restart swoosh-backup-1")
+    run("m0", "timeout 120 sh -c 'until swoosh health --cluster c 2>&1 | grep FAILED.*denied; do sleep 2; done'")
+    run("m0", "chown 10001 /backups; c/apply; docker restart swoosh-backup-1")
     check_monitoring_and_chaos("m0")
+    invite = "swoosh invite runner --repository https://m0/team/atlas --cluster"
+    assert "set `host`" in run("m0", f"{invite} c")
+    run("m0", "cp -a c named; sed -i 's/^host: .*/host: m0/' named/docker.yaml; swoosh prepare named")
+    assert "@m0:8800" in run("m0", f"{invite} named")
 
 
 def check_rehearsal_under_compose():

@@ -31,6 +31,7 @@ def original(tmp_path_factory):
     path = tmp_path_factory.mktemp("original") / "c"
     said = run_command("init", path, "--for", "kubernetes")
     assert f"  {quote(str(path / 'apply'))}\n" in said and f"  swoosh bootstrap {quote(str(path))}\n" in said
+    assert f"first set `endpoint` in {path / 'values.yaml'}" in said
     return path
 
 

@@ -19,6 +19,7 @@ from cluster.agents.policy.startup.start import ProjectRights
 from cluster.agents.project_repository import read_project_repository
 from cluster.cli.agents.join import create_address_option, is_loopback_url, warn_of_plain_http
 from cluster.cli.common.connection import CommandConnection, add_connection_options
+from cluster.cli.common.known_clusters import get_directory_endpoints
 from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.output import print_json
 from cluster.cli.common.project_options import create_key_option, project_option
@@ -119,8 +120,20 @@ def invite(
         print_message("It needs the project's tools, a logged-in agent, and the forge's token in the file `token`.")
     print_message(f"That machine must reach {invitation.repository} and {', '.join(invitation.endpoints)}.")
     if all(map(is_loopback_url, invitation.endpoints)):
-        print_message("The cluster's address works only here or through an SSH tunnel. To change it, use --address.")
+        _warn_of_loopback_address()
     warn_of_plain_http(invitation.endpoints)
+
+
+def _warn_of_loopback_address() -> None:
+    print_message(
+        "WARNING: the cluster's address works only here or through an SSH tunnel. For another machine, invite again "
+        "with --address."
+    )
+    if get_directory_endpoints(click.get_current_context()):
+        print_message(
+            "To change it for all invitations, set `host` in the cluster's docker.yaml or inventory.yaml, or "
+            "`endpoint` in its values.yaml, and run its `apply`."
+        )
 
 
 def _parse_repository_url(text: str) -> str:

@@ -31,6 +31,7 @@ from cluster.cli.operations.directory_options import (
     print_start_commands,
 )
 from cluster.config import NodeConfig
+from cluster.directory.addresses import LOOPBACK_HOSTS
 from cluster.directory.files import write_new_file
 from cluster.directory.genesis import GenesisOptions
 from cluster.directory.per_node_creation import Plan, create
@@ -186,6 +187,11 @@ def _create_for_platform(path: Path, plan: PlatformPlan, output: str) -> None:
     print_message(f"The settings are in {directory.config_path} and {directory.settings_path}. Start the cluster:")
     print_start_commands(directory)
     print_message(f"Other commands then reach it with --cluster {quote(str(path))}.")
+    if (host := directory.platform.find_endpoint(path, directory.nodes)[0]) in LOOPBACK_HOSTS:
+        print_message(
+            f"Its address, {host}, works only on this machine. To invite runners or colleagues on others, first set "
+            f"`{directory.platform.address_setting}` in {directory.settings_path} to one that they can reach."
+        )
 
 
 def _create_with_stores(directory: Path, plan: Plan, source: StateLoader | None, output: str) -> None:

@@ -56,6 +56,7 @@ class Kubernetes(Platform):
     """Runs the nodes as the pods of one StatefulSet."""
 
     settings_file = SETTINGS_FILE
+    address_setting = "endpoint"
 
     def locate_node(self, name: str, machine: str | None) -> NodeLocation:
         """Give ``node-N`` the pod ``swoosh-N``, unless ``machine`` names another pod."""

@@ -138,6 +138,8 @@ class Platform(ABC):
 
     settings_file: ClassVar[str]
     """Names the file in the cluster's directory in which the user sets the image, ports and placement."""
+    address_setting: ClassVar[str] = "host"
+    """Names the key in that file that says where commands and invited machines reach the cluster."""
 
     @abstractmethod
     def locate_node(self, name: str, machine: str | None) -> NodeLocation:
