@@ -250,7 +250,7 @@ class ProposalQueue:
             ticket.timer = self._clock.call_later(max(deadline - now, 0.0), ticket.answer_as_timed_out)
             if self._push_item_and_get_rank(ticket) < self._ranks.current_round and is_long:
                 self._overtaken_at = now
-        if not self._should_wait_for_unread_requests():
+        if not self._should_wait_for_more_items():
             self._raft.request_tick()
         return None
 
@@ -261,7 +261,7 @@ class ProposalQueue:
     def set_unread_request_count(self, requests: int) -> None:
         """Record how many requests have reached this node, are still unread, and will probably bring items."""
         self._unread_requests = requests
-        if self._queue and not self._should_wait_for_unread_requests():
+        if self._queue and not self._should_wait_for_more_items():
             self._raft.request_tick()
 
     def find_overload_refusal(self, caller: str) -> Unavailable | None:
@@ -367,7 +367,7 @@ class ProposalQueue:
 
         Return None if nothing that waits may enter the log, or if more items are about to arrive.
         """
-        if self._clock.monotonic() < self._gather_until or self._should_wait_for_unread_requests():
+        if self._should_wait_for_more_items():
             # `enqueue`, `set_unread_requests` or Raft's timer brings the next tick.
             return None
         place, began = Place(self._raft.last_index + 1, term, stamp_us), self._clock.monotonic()
@@ -410,10 +410,11 @@ class ProposalQueue:
         return data, done
 
     def _gather_items_if_slow(self, now: float) -> None:
-        if (
-            seconds := min(self._commit_seconds)
-        ) >= SLOW_COMMIT_SECONDS and self._raft.timeouts.entries_in_flight_max == 1:
-            self._gather_until = now + min(GATHER_SHARE * seconds, GATHER_SECONDS_MAX)
+        seconds = min(self._commit_seconds)
+        if seconds >= SLOW_COMMIT_SECONDS and self._raft.timeouts.entries_in_flight_max == 1:
+            wait = min(GATHER_SHARE * seconds, GATHER_SECONDS_MAX)
+            self._gather_until = now + wait
+            self._clock.call_later(wait, self._raft.request_tick)
 
     def _expect_callers_to_return(self, callers: int) -> None:
         """Let the next entry wait briefly for another proposal from each of the callers that were just answered."""
@@ -428,12 +429,15 @@ class ProposalQueue:
         self._expected_proposals = self._queued_proposals + callers
         self._clock.call_later(0, start_timer)  # uvloop would count from before the entry was applied
 
-    def _should_wait_for_unread_requests(self) -> bool:
-        """Return whether the next log entry should wait for requests that have arrived but are still unread.
+    def _should_wait_for_more_items(self) -> bool:
+        """Return whether the next log entry should wait for requests that are unread or about to arrive.
 
-        The entry never waits if its first item comes from a caller that sends few proposals. A single item waits only
-        for callers that were just answered. While some callers are at other nodes, prompt ones wait for each other.
+        Unless commits are slow, it never waits if its first item comes from a caller that sends few proposals. A single
+        item waits only for callers that were just answered. While some callers are at other nodes, prompt ones wait for
+        each other.
         """
+        if self._clock.monotonic() < self._gather_until:
+            return True
         is_short = self._queued_proposals < SHORT_ENTRY_PROPOSALS_MAX
         if (
             self._returning.is_waiting

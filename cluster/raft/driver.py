@@ -4,19 +4,21 @@ Everything runs on one event loop; only the journal's writer has a thread. A tic
 order:
 
 1. the core commits and applies entries, and answers the proposals that were applied;
-2. the leader appends one entry, which gathers everything that queued up during the last round trip;
+2. the leader appends one entry, which gathers everything that queued up during the last round trip (over distant
+   links, several entries may be in flight);
 3. the new entries are sent, so that the followers sync them at the same time as this node;
 4. reads that were confirmed and applied are released;
 5. this node's own barrier syncs the new entries; only then may they count towards a commit.
 
-A tick runs after every read that delivered messages, after each `request_tick`, and on a timer. There are no ticks
-while the node is stalled, that is, while its barrier (the sync of its journal) takes long (slow_disk.py). An exception
-inside a tick ends the process: the core may be half-way through a handler, and only a restart from disk is known to be
-consistent.
+A tick runs after every read that delivered messages, after each `request_tick`, and on a timer. While the node is
+stalled, that is, while its barrier (the sync of its journal) takes long, a tick only sends empty heartbeats and serves
+reads (slow_disk.py). An exception inside a tick ends the process: the core may be half-way through a handler, and only
+a restart from disk is known to be consistent.
 
 Each set of members is a Raft group of its own. When a node has applied the seal, which is the entry that ends one, the
 driver builds the core and all that counts majorities anew (docs/decisions.md#membership-changes). A node
-that is not among the members has no links and no ticks, and gets its entries through `apply_fetched`.
+that is not among the members has no links, and gets its entries through `apply_fetched_entries`. Its ticks only update
+its timeouts.
 
 The driver never retries a proposal and never guesses its result: if it cannot know, it reports `CommitResult.UNKNOWN`.
 """
@@ -337,8 +339,9 @@ class Raft:
         """Schedule the next tick: soon while work is in flight, and otherwise when a heartbeat or probe is due."""
         now, soon = self._clock.monotonic(), self.timeouts.space_out(self._timing.heartbeat / 2)
         at = now + soon
-        is_stalled = self._stall.stall_seconds is not None  # this also notes when a stall has begun
-        if not (is_stalled or self._queue.has_pending_items() or self.commit_index < self.last_index):
+        if not self.is_voter:
+            at = now + PROBE_SECONDS_MAX
+        elif not (self._stall.is_stalled or self._queue.has_pending_items() or self.commit_index < self.last_index):
             at = max(
                 at,
                 min(self._core.get_next_timer_deadline(), self._probed_at + self.timeouts.space_out(PROBE_SECONDS_MAX))
@@ -353,7 +356,11 @@ class Raft:
 
     def _tick(self) -> None:
         self._is_tick_requested = False
-        if not self._is_running or not self.is_voter:
+        if not self._is_running:
+            return
+        if not self.is_voter:
+            self.timeouts.update((), None)
+            self._schedule_next_tick()
             return
         try:
             self._run_periodic_tasks()
@@ -596,7 +603,7 @@ class Raft:
         if self.is_voter:
             self.request_tick()
         else:
-            self._journal.force_sync()  # it has no ticks
+            self._journal.force_sync()  # its ticks do not sync
 
     # --- called by the transport --------------------------------------------------------------------------------------
 

@@ -132,6 +132,7 @@ class Journal(pysyncobj.journal.Journal):
         self._dirty = self._promises = self._sync_witness = False
         self._write: PendingJournalWrite | None = None
         self.record_sync_seconds: Callable[[float], None] = lambda seconds: None
+        self.before_write: Callable[[], None] = lambda: None
         self.on_written: Callable[[], None] = lambda: None
         """Called on the event loop when a slow barrier may be done; then call `begin_syncing_changes` again."""
         self._term, self._vote, self._commit = meta.term, meta.vote, meta.commit
@@ -334,6 +335,7 @@ class Journal(pysyncobj.journal.Journal):
 
     def _begin_write(self) -> None:
         exits.failpoint("journal.barrier.before")
+        self.before_write()
         meta = msgspec.structs.replace(
             self._meta,
             sequence=self._meta.sequence + self._promises,

@@ -58,10 +58,17 @@ class DiskStallBuffer:
         self._inbound: deque[tuple[str, RaftMessage]] = deque()
         self._outbound: deque[tuple[str, RaftMessage]] = deque()
         self._bytes: Counter[str] = Counter()
-        self._since: float | None = None
+        self._since = clock.monotonic()
         self._peer_count, self._election_min = peer_count, election_min
         self._faster_peers: set[str] = set()
         self._others_took = math.inf
+        journal.before_write = self._start_measuring
+
+    def _start_measuring(self) -> None:
+        """Measure from the start of this write, unless messages still wait because of an earlier one."""
+        if not self.is_stalled:
+            self._since, self._others_took = self._clock.monotonic(), math.inf
+            self._faster_peers.clear()
 
     @property
     def is_stalled(self) -> bool:
@@ -73,13 +80,7 @@ class DiskStallBuffer:
     @property
     def stall_seconds(self) -> float | None:
         """Return the seconds for which the node has been stalled by its disk, or None if it is not stalled."""
-        if not self.is_stalled:
-            if self._since is not None:  # a blocking sync has ended the stall
-                self._forget_stall()
-            return None
-        if self._since is None:
-            self._since = self._clock.monotonic()
-        return self._clock.monotonic() - self._since
+        return self._clock.monotonic() - self._since if self.is_stalled else None
 
     @property
     def are_others_faster(self) -> bool:
@@ -144,16 +145,11 @@ class DiskStallBuffer:
         if not self._journal.begin_syncing_changes():
             return None
         inbound, self._inbound = self._inbound, deque()
-        self._forget_stall()
         self._bytes.clear()
         while self._outbound:
             peer, message = self._outbound.popleft()
             self._send_raw(peer, self._add_batch_number(message))
         return seconds, inbound
-
-    def _forget_stall(self) -> None:
-        self._since, self._others_took = None, math.inf
-        self._faster_peers.clear()
 
     def _add_batch_number(self, message: RaftMessage) -> RaftMessage:
         return message | {"b": self._journal.last_promise_batch_number}

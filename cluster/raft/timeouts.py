@@ -1,7 +1,8 @@
 """Derives a node's timeouts from the delays that it observes, so that slowness is not mistaken for failure.
 
-There is one figure: how long a working peer may take to respond. Every timeout between nodes follows it. Each node
-has its own, and nodes need not agree, since safety depends on no timeout (docs/decisions.md#timeouts).
+Every timeout between nodes follows from how late a working peer's message may be, plus the time of a sync where the
+peer must write first. Each node has its own estimate, and nodes need not agree, since safety depends on no timeout
+(docs/decisions.md#timeouts).
 """
 
 from __future__ import annotations

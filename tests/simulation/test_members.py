@@ -154,6 +154,20 @@ def test_a_leader_of_the_old_members_applies_and_answers_nothing_after_the_seal(
     simulate(steps)
 
 
+def test_the_timeouts_of_a_joining_node_follow_its_delays():
+    def steps(s):
+        s.prepare(NEW)
+        raft = s.node("n5").raft
+        for _ in range(3):
+            s.rest(1)
+            raft.timeouts.delays.syncs.record(0.9)
+            s.rest(1)
+        assert not raft.is_voter
+        assert raft.timeouts.stretch(1.0) > 1.5
+
+    simulate(steps)
+
+
 def test_a_seal_that_was_not_committed_starts_nobody():
     def steps(s):
         seal, raft = s.prepare(NEW), s.node(s.leader).raft
