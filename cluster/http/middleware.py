@@ -57,14 +57,13 @@ async def check_and_handle_request(
 ) -> web.StreamResponse:
     """Check a request, call its handler if it passes, and turn every error into a response in SWOOSH's format."""
     try:
-        decision = decide(request)
+        decision, context = decide(request), get_request_context(request)
         if not decision.is_host_refused and (target := relay.find_relay_target(request)) is not None:
             if request.method not in responses.READ_METHODS:
                 charge_address_rate_limit(request, 1)
-            return await relay.relay_request(request, target, get_request_context(request).wait)
+            return await relay.relay_request(request, target, context.wait)
         if decision.denial is not None and request.app[NODE_APP_KEY].health.has_caught_up:
             decision = await authorisation.confirm_denial(request, decision)
-        context = get_request_context(request)
         context.caller, context.scope, context.wants_token = decision.caller, decision.scope, decision.wants_token
         if not decision.is_host_refused:
             _check_readiness_and_form(request, decision.requirement)
@@ -153,7 +152,8 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
     of the tide.
     """
     node, headers = request.app[NODE_APP_KEY], response.headers
-    if not responses.is_ok_status(response.status) and (code := response.get(responses.REFUSAL_CODE_KEY)):
+    context, status = get_request_context(request), response.status
+    if not responses.is_ok_status(status) and (code := response.get(responses.REFUSAL_CODE_KEY)):
         request.app[METRICS_APP_KEY].count_refusal(code)
         now_ms = node.clock.wall_us() // 1000
         responses.scale_retry_after(
@@ -169,10 +169,11 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
         response.force_close()
         headers["Connection"] = "close"
     # A client takes a read that is denied without this header for an older node's, and sends a token without an end.
-    is_read_denied = response.status in DENIED_STATUSES and request.method == "GET"
-    if is_read_denied or get_request_context(request).wants_token:
+    is_read_denied = status in DENIED_STATUSES and request.method == "GET"
+    if is_read_denied or context.wants_token:
         headers[TOKEN_SECONDS_HEADER] = str(TOKEN_SECONDS)
-    parameters.add_warning_header(request, response)
+    if context.warning:
+        headers["Warning"] = parameters.format_warning_header(context.warning)
     access.add_request_id_and_cors_headers(request, response)
 
 

@@ -50,10 +50,9 @@ def refuse_or_warn_of_unknown_parameter(request: web.Request, *, lenient: bool) 
     get_request_context(request).warning = reason
 
 
-def add_warning_header(request: web.Request, response: web.StreamResponse) -> None:
-    """Name an ignored parameter in the response's `Warning` header (RFC 7234 §5.5)."""
-    if warning := get_request_context(request).warning:
-        response.headers["Warning"] = f"299 - {json.dumps(warning)}"
+def format_warning_header(warning: str) -> str:
+    """Return the value of the `Warning` header that names an ignored parameter (RFC 7234 §5.5)."""
+    return f"299 - {json.dumps(warning)}"
 
 
 @cache

@@ -298,13 +298,14 @@ async def wait_for_requested_consistency(request: web.Request) -> None:
         EarlyResponse: The node cannot reach that consistency.
         Malformed: A value is not valid.
     """
-    node = request.app[NODE_APP_KEY]
-    consistency = get_request_context(request).consistency = request.query.get("consistency", LINEARIZABLE)
+    app, context = request.app, get_request_context(request)
+    node = app[NODE_APP_KEY]
+    consistency = context.consistency = request.query.get("consistency", LINEARIZABLE)
     if consistency not in (LINEARIZABLE, "local"):
         raise Malformed(f"consistency: expected linearizable or local, got {consistency[:40]!r}")
     least = parse_int_parameter(request, "min_index", 0)
     staleness = parse_int_parameter(request, "max_staleness", 5)
-    missing = await node.reader.read(consistency, get_request_deadline(request), min_index=least)
+    missing = await node.reader.read(consistency, context.due, min_index=least)
     if missing is None and consistency == "local" and node.health.compute_staleness_seconds() > staleness:
         reason = (
             f"last contact with a leader was {node.health.compute_staleness_seconds():.1f} s ago; "
@@ -313,7 +314,7 @@ async def wait_for_requested_consistency(request: web.Request) -> None:
         missing = build_not_admitted_response(Code.STALE_READ, reason)
     if missing is not None:
         raise EarlyResponse(missing)
-    await request.app[READ_THROTTLE].wait()
+    await app[READ_THROTTLE].wait()
 
 
 async def read_requested_project(request: web.Request) -> state.Project:

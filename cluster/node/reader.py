@@ -45,11 +45,11 @@ class ReadBarrier:
         code, reads = Code.NO_QUORUM, self._raft.reads
         try:
             if consistency == "linearizable":
-                with self._reads.slot():
+                with self._reads:
                     await self._raft.reads.wait_until_caught_up(deadline)
             if min_index > self._raft.applied_index:
                 code = Code.STALE_READ
-                with self._index_waits.slot():
+                with self._index_waits:
                     await self._raft.reads.wait_until_applied(min_index, deadline)
         except TooManyWaitingCallers as error:
             return build_not_admitted_response(Code.OVERLOADED, str(error))

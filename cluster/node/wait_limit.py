@@ -6,9 +6,6 @@ happens. When the limit is reached, further callers are refused at once; they ca
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-
 
 class TooManyWaitingCallers(Exception):
     """Signals that the limit of waiting callers is reached. Nothing was started for the refused caller."""
@@ -23,8 +20,7 @@ class WaitingCallerLimit:
     def __init__(self, limit: int, label: str) -> None:
         self._limit, self._label, self._waiting = limit, label, 0
 
-    @contextmanager
-    def slot(self) -> Iterator[None]:
+    def __enter__(self) -> None:
         """Count the caller as waiting while the ``with`` block runs.
 
         Raise ``TooManyWaitingCallers`` if the limit of waiting callers is already reached.
@@ -32,7 +28,6 @@ class WaitingCallerLimit:
         if self._waiting >= self._limit:
             raise TooManyWaitingCallers(f"{self._limit} {self._label} wait on this node already")
         self._waiting += 1
-        try:
-            yield
-        finally:
-            self._waiting -= 1
+
+    def __exit__(self, *_: object) -> None:
+        self._waiting -= 1

@@ -10,7 +10,7 @@ order:
 4. reads that were confirmed and applied are released;
 5. this node's own barrier syncs the new entries; only then may they count towards a commit.
 
-A tick runs after every read that delivered messages, after each `request_tick`, and on a timer. While the node is
+A tick runs when messages for the core have arrived, after each `request_tick`, and on a timer. While the node is
 stalled, that is, while its barrier (the sync of its journal) takes long, a tick only sends empty heartbeats and serves
 reads (slow_disk.py). An exception inside a tick ends the process: the core may be half-way through a handler, and only
 a restart from disk is known to be consistent.
@@ -150,6 +150,7 @@ class Raft:
         journal.on_written, journal.record_sync_seconds = self._on_journal_written, self.timeouts.delays.syncs.record
         self._queue = make_queue(self)
         self._handlers: dict[str, Callable[[str, RaftMessage], None]] = {}
+        self._types_in_batch: set[str] = set()
         self._build_raft_group()
         self.suspended: str | None = None
         """Why this node applies nothing any more; None while it does."""
@@ -674,6 +675,7 @@ class Raft:
 
     def on_message(self, peer_id: str, message: RaftMessage) -> None:
         """Handle one message that `wire.check_message` has accepted."""
+        self._types_in_batch.add(message["type"])
         if message["type"] not in MESSAGE_TYPES_HANDLED_WHILE_STALLED and self._stall.hold_if_stalled(peer_id, message):
             return
         handler = self._handlers.get(message["type"])
@@ -700,7 +702,12 @@ class Raft:
             self._skew.on_probe_response(peer_id, message)
 
     def on_message_batch_end(self) -> None:
-        self._tick()
+        """Act on the messages that arrived together. Those of reads are frequent, and give the core nothing to do."""
+        types, self._types_in_batch = self._types_in_batch, set()
+        if types and types <= self.reads.handlers.keys() and not self._stall.is_stalled:
+            self.reads.advance_pending_reads()
+        else:
+            self._tick()
 
     # --- other messages -----------------------------------------------------------------------------------------------
 

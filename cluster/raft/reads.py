@@ -171,7 +171,8 @@ class ReadIndexCoordinator:
             answer(NotLeader(self._closed))
         elif self._core.is_leader():
             self._queue_read_for_confirmation(answer, deadline)
-            self._request_tick()
+            if self._round is None:  # otherwise the end of that round opens the next
+                self._request_tick()
         else:
             self._queue_read_for_leader(answer, deadline)
 
