@@ -27,6 +27,8 @@ from swoosh.client.transport import (
 PROBE_INTERVAL_SECONDS = 1.0
 PROBE_TIMEOUT_SECONDS = 1.5
 """Together with the interval, this exceeds the timeout for connecting, after which a request is certainly not sent."""
+PROBE_SECONDS_MAX, RECENT_SECONDS = 6.0, 20.0
+"""After slow responses, probes begin later and wait longer: at most so many seconds, and for so long."""
 
 
 class _ProbeResult(Enum):
@@ -60,7 +62,7 @@ class EndpointOrder:
 
     def __init__(self, urls: Iterable[str], get: Callable[[str, float], Awaitable[object]] | None) -> None:
         self.urls, self._get = list(urls), get
-        self._response_seconds = deque([0.0], maxlen=2)
+        self._response_seconds, self._responded_at = deque([0.0], maxlen=2), 0.0
         self._open: dict[tuple[str, asyncio.AbstractEventLoop], _OpenRequests] = {}
         """The loop is part of the key, since a forked process inherits the requests of its parent."""
 
@@ -77,12 +79,13 @@ class EndpointOrder:
         loop, limit = asyncio.get_running_loop(), asyncio.timeout(None)
         requests = self._open.setdefault((endpoint, loop), _OpenRequests())
         requests.limits.add(limit)
-        began, overdue_after = loop.time(), max(PROBE_INTERVAL_SECONDS, 2 * min(self._response_seconds))
+        began, overdue_after = loop.time(), self._stretch(PROBE_INTERVAL_SECONDS)
         timer = loop.call_later(overdue_after, self._mark_overdue, endpoint, requests, limit)
         try:
             async with limit:
                 yield
-            self._response_seconds.append(loop.time() - began)
+            self._responded_at = loop.time()
+            self._response_seconds.append(self._responded_at - began)
         except TimeoutError:
             if not limit.expired():
                 raise
@@ -92,6 +95,10 @@ class EndpointOrder:
             requests.remove(limit)
             if not requests.limits:
                 del self._open[endpoint, loop]
+
+    def _stretch(self, seconds: float) -> float:
+        is_recent = asyncio.get_running_loop().time() - self._responded_at < RECENT_SECONDS
+        return max(seconds, min(2 * min(self._response_seconds), PROBE_SECONDS_MAX)) if is_recent else seconds
 
     def _mark_overdue(self, endpoint: str, requests: _OpenRequests, limit: asyncio.Timeout) -> None:
         requests.overdue.add(limit)
@@ -116,7 +123,7 @@ class EndpointOrder:
 
     async def _probe(self, endpoint: str) -> _ProbeResult:
         assert self._get is not None
-        seconds = max(PROBE_TIMEOUT_SECONDS, 2 * min(self._response_seconds))
+        seconds = self._stretch(PROBE_TIMEOUT_SECONDS)
         try:
             async with asyncio.timeout(seconds):
                 await self._get(endpoint + PROBE_PATH, 2 * seconds)

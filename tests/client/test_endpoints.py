@@ -1,11 +1,12 @@
 """A client with several endpoints leaves a silent one early, stays away from it, and skips other clusters."""
 
 import asyncio
-from contextlib import aclosing
+from contextlib import aclosing, closing
 
 import pytest
 from aiohttp import web
 
+from chaos.simulation.virtual_time import VirtualLoop
 from swoosh.client import Accepted, Client, Refused, Unavailable, endpoints
 from swoosh.client import transport as http
 from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost
@@ -60,6 +61,27 @@ class SlowFirstNode(Script):
 async def test_a_request_is_abandoned_only_at_a_silent_node_and_for_a_running_one(silent, refusing, responder):
     client = Client(URLS, transport=SlowFirstNode(silent, refusing))
     assert await client.get("/projects") == {"node": responder}
+
+
+@pytest.mark.parametrize(("response_seconds", "pause", "expected"), [(1, 0, 4), (4, 0, 12), (1, 60, 0)])
+def test_slow_responses_delay_the_probes_within_a_limit_and_for_a_while(monkeypatch, response_seconds, pause, expected):
+    monkeypatch.setattr(endpoints, "PROBE_INTERVAL_SECONDS", 0.2)
+    order = endpoints.EndpointOrder(URLS, lambda url, _: asyncio.sleep(1000 if url.startswith("http://a") else 0))
+
+    async def request(url, seconds):
+        async with order.abandon_if_silent(url):
+            await asyncio.sleep(seconds)
+
+    async def measure():
+        await asyncio.gather(*(request("http://b", response_seconds) for _ in range(2)))
+        await asyncio.sleep(pause)
+        began = loop.time()
+        with pytest.raises(ResponseLost):
+            await request("http://a", 1000)
+        return loop.time() - began
+
+    with closing(VirtualLoop()) as loop:
+        assert round(loop.run_until_complete(measure())) == expected
 
 
 async def test_a_node_that_is_asked_by_name_is_waited_for():

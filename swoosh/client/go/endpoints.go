@@ -15,16 +15,30 @@ import (
 const (
 	probeInterval = time.Second
 	probeTimeout  = 1500 * time.Millisecond
+
+	// After slow responses, probes begin later and wait longer: at most probeDelayMax, and for recentPeriod.
+	probeDelayMax = 6 * time.Second
+	recentPeriod  = 20 * time.Second
 )
 
 // responseTimes holds the durations of the last two requests that got a response.
-type responseTimes struct{ last, previous atomic.Int64 }
+type responseTimes struct {
+	last, previous atomic.Int64
+	recordedAt     atomic.Pointer[time.Time]
+}
 
-func (r *responseTimes) record(took time.Duration) { r.previous.Store(r.last.Swap(int64(took))) }
+func (r *responseTimes) record(took time.Duration) {
+	now := time.Now()
+	r.previous.Store(r.last.Swap(int64(took)))
+	r.recordedAt.Store(&now)
+}
 
 // overdueAfter returns when probes begin. While responses are slow, they would only add to the load of a slow node.
 func (r *responseTimes) overdueAfter() time.Duration {
-	return max(probeInterval, 2*time.Duration(min(r.last.Load(), r.previous.Load())))
+	if at := r.recordedAt.Load(); at == nil || time.Since(*at) > recentPeriod {
+		return probeInterval
+	}
+	return max(probeInterval, min(probeDelayMax, 2*time.Duration(min(r.last.Load(), r.previous.Load()))))
 }
 
 // openRequests holds the requests at one endpoint. One of them sends the probes for all.

@@ -7,7 +7,22 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 )
+
+func TestSlowResponsesDelayTheProbesWithinALimitAndForAWhile(t *testing.T) {
+	var responses responseTimes
+	responses.record(time.Minute)
+	responses.record(time.Minute)
+	if got := responses.overdueAfter(); got != probeDelayMax {
+		t.Errorf("after slow responses: %v", got)
+	}
+	earlier := time.Now().Add(-time.Minute)
+	responses.recordedAt.Store(&earlier)
+	if got := responses.overdueAfter(); got != probeInterval {
+		t.Errorf("a minute later: %v", got)
+	}
+}
 
 func TestOnlyASilentEndpointIsAbandoned(t *testing.T) {
 	for _, isSilent := range []bool{true, false} {
