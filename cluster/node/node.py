@@ -337,7 +337,7 @@ class Node:
             self.peer_checks,
             clock,
             slow_parts=self.slow_parts,
-            are_other_disks_faster=lambda: raft.are_other_disks_faster,
+            list_faster_disks=raft.list_peers_with_faster_disks,
         )
         self.leader_work = LeaderBackgroundWork(
             clock, self.spawn, raft.get_rejoining_store_ids, boots_default=not self.insecure

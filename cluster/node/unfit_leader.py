@@ -57,9 +57,9 @@ class LeaderFitnessMonitor:
         clock: Clock,
         *,
         slow_parts: SlowPartFinder,
-        are_other_disks_faster: Callable[[], bool],
+        list_faster_disks: Callable[[], Sequence[str]],
     ) -> None:
-        self._slow_parts, self._are_other_disks_faster = slow_parts, are_other_disks_faster
+        self._slow_parts, self._list_faster_disks = slow_parts, list_faster_disks
         self._me, self._disk, self._license, self._providers, self._clock = me, disk, license, providers, clock
         self._handed_at = self._led_since = float("-inf")
         self._license_timeout, self._last_successor = UNLICENSED_SECONDS, me
@@ -84,19 +84,23 @@ class LeaderFitnessMonitor:
         if self._disk.is_low and now >= self._handed_at + FULL_DISK_RETRY_SECONDS:
             also_low = self._checks.list_members_with_low_disk()
             with_room = [member for member in candidates() if member not in also_low]
-        is_slow = self._are_other_disks_faster() and now >= self._handed_at + SLOW_DISK_RETRY_SECONDS
+        faster: list[str] = []
+        if now >= self._handed_at + SLOW_DISK_RETRY_SECONDS:
+            faster = [member for member in self._list_faster_disks() if member in candidates()]
         is_unlicensed = now >= self._led_since + self._license_timeout and self._is_license_source_failing()
-        if not (with_room or is_slow or is_unlicensed):
+        if not (with_room or faster or is_unlicensed):
             return self._choose_more_reachable_member(candidates) or self._choose_faster_member(candidates)
         successor = min(
-            with_room or candidates(), key=lambda member: (member <= self._last_successor, member), default=None
+            with_room or faster or candidates(),
+            key=lambda member: (member <= self._last_successor, member),
+            default=None,
         )
         if successor is None:
             return None
         self._handed_at, self._led_since, self._last_successor = now, now, successor
         if with_room:
             _log.warning("disk low, handing over", to=successor)
-        elif is_slow:
+        elif faster:
             _log.warning("disk slow, handing over", to=successor)
         else:
             self._license_timeout = min(2 * self._license_timeout, UNLICENSED_SECONDS_MAX)

@@ -677,6 +677,8 @@ class Raft:
         """Handle one message that `wire.check_message` has accepted."""
         self._types_in_batch.add(message["type"])
         if message["type"] not in MESSAGE_TYPES_HANDLED_WHILE_STALLED and self._stall.hold_if_stalled(peer_id, message):
+            if message.get("success") and not self._stall.is_overdue:
+                self._core.send_entries_after(peer_id, message["next_node_idx"] - 1)
             return
         handler = self._handlers.get(message["type"])
         if handler is not None:
@@ -854,10 +856,9 @@ class Raft:
         """Return whether this node has waited for its disk so long that callers are better off elsewhere."""
         return self._stall.is_overdue
 
-    @property
-    def are_other_disks_faster(self) -> bool:
-        """Return whether the sync under way takes much longer than those of a majority."""
-        return self._stall.are_others_faster
+    def list_peers_with_faster_disks(self) -> list[str]:
+        """Return the peers that have long finished the sync under way, if they are a majority."""
+        return self._stall.list_faster_peers()
 
     @property
     def commit_index(self) -> int:

@@ -13,6 +13,7 @@ Safety never depends on this module: it decides nothing about what counts as sto
 
 from __future__ import annotations
 
+from collections import deque
 from itertools import accumulate
 from typing import NamedTuple
 
@@ -48,6 +49,8 @@ class AppendFlow:
         self.in_flight: InFlightAppend | None = None
         self._batch_bytes, self._is_arriving_slowly = BATCH_BYTES_AT_START, False
         self._is_batch_full = False
+        self._unacknowledged: deque[InFlightAppend] = deque()
+        self._acknowledgement_seconds = 0.0
         self._sent = self._answered = 0
         self._sent_at = self._round_trip_seconds = 0.0
         self._last_outdated = 0
@@ -61,12 +64,21 @@ class AppendFlow:
         self._is_batch_full = fitting < len(entries)
         return entries[: max(fitting, 1)]
 
+    def is_next_append_due(self, round_trip: float) -> bool:
+        """Return whether a further append would leave the peer's disk idle for half of the time.
+
+        Each append takes a sync, during which the peer cannot apply entries or take a snapshot.
+        """
+        sync_seconds = self._acknowledgement_seconds - round_trip
+        return self.in_flight is None or self._clock.monotonic() - self.in_flight.sent_at >= 2 * sync_seconds
+
     def on_sent(self, entries: list[RaftEntry]) -> None:
         """Record an append. A heartbeat has no ``entries``."""
         self._sent += 1
         previous_sent_at, self._sent_at = self._sent_at, self._clock.monotonic()
         if entries:
             self.in_flight = InFlightAppend(self._sent, entries[-1][1], self._sent_at, previous_sent_at)
+            self._unacknowledged.append(self.in_flight)
             self._is_arriving_slowly, self._round_trip_seconds = False, 0.0
             self._last_outdated, self._ignoring_since = self._sent - 1, None
 
@@ -79,6 +91,8 @@ class AppendFlow:
     def on_acknowledged(self, next_index: int) -> None:
         """Record the response that the peer stores all entries before ``next_index``."""
         self._count_response()
+        while self._unacknowledged and next_index > self._unacknowledged[0].last_index:
+            self._acknowledgement_seconds = self._clock.monotonic() - self._unacknowledged.popleft().sent_at
         if self.in_flight and next_index > self.in_flight.last_index:
             self._answered = self.in_flight.number
             self._end_flight()
@@ -111,3 +125,4 @@ class AppendFlow:
         if self.in_flight and self._is_batch_full and not self._is_arriving_slowly:
             self._batch_bytes = min(SLICE_BYTES_MAX, self._batch_bytes * 3 // 2)
         self.in_flight = None
+        self._unacknowledged.clear()

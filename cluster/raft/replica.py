@@ -195,6 +195,19 @@ class Replica(SyncObj):
                 self._send_append(peer, entries=False)
             self._schedule_next_heartbeat()
 
+    def send_entries_after(self, peer: str, acknowledged: int) -> None:
+        """Send the next entries to a peer whose acknowledgement waits for the leader's disk.
+
+        Only its response to the last entry can show that its disk is faster.
+        """
+        flight, journal = self.get_append_flow(peer).in_flight, self._journal
+        if (
+            self.is_leader()
+            and flight
+            and journal.first_index <= flight.last_index == acknowledged < journal.last_index
+        ):
+            self._send_append(peer, entries=True)
+
     def send_commit_index(self, peer: str) -> None:
         """Send a peer the commit index now, if it would otherwise learn it only with the next heartbeat."""
         if self.is_leader() and self._sent_commit.get(peer) != self.raftCommitIndex:
@@ -230,7 +243,9 @@ class Replica(SyncObj):
         if not reachable or (flight := self.get_append_flow(peer).in_flight) is None:
             return reachable
         last, limit = self._journal.last_index, self._timeouts.entries_in_flight_max
-        return following <= flight.last_index < last <= self.match_index(peer) + limit
+        if not following <= flight.last_index < last <= self.match_index(peer) + limit:
+            return False
+        return self.get_append_flow(peer).is_next_append_due(self._timeouts.delays.round_trips[peer].minimum)
 
     def _get_next_index(self, peer: str) -> int:
         return min(self._SyncObj__raftNextIndex[RaftMember(peer)], self._journal.last_index + 1)

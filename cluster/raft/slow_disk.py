@@ -83,14 +83,17 @@ class DiskStallBuffer:
         return self._clock.monotonic() - self._since if self.is_stalled else None
 
     @property
-    def are_others_faster(self) -> bool:
+    def _are_others_faster(self) -> bool:
         """Return whether a majority of other members has been much faster than the sync under way."""
         return (self.stall_seconds or 0.0) >= self._election_min + OVERDUE_FACTOR * self._others_took
 
     @property
     def is_overdue(self) -> bool:
         """Return whether the sync under way has taken so long that nobody should wait for it."""
-        return self.are_others_faster or (self.stall_seconds or 0.0) >= max(self._election_min, OVERDUE_SECONDS_MAX)
+        return self._are_others_faster or (self.stall_seconds or 0.0) >= max(self._election_min, OVERDUE_SECONDS_MAX)
+
+    def list_faster_peers(self) -> list[str]:
+        return sorted(self._faster_peers) if self._are_others_faster else []
 
     def _compare_progress(self, peer: str, message: RaftMessage) -> None:
         """Note when a waiting message shows that a majority has gone ahead without this node."""

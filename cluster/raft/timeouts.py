@@ -90,17 +90,19 @@ class AdaptiveTimeouts:
         round_trip = delays.find_round_trip_to_majority(peers, lambda link: link.repeated_peak)
         if leader is not None and leader in peers:
             round_trip = max(round_trip, delays.round_trips[leader].repeated_peak)
-        is_far = round_trip >= LONG_ROUND_TRIP_SECONDS and not self.is_starved and self._are_links_slowest(peers)
-        self.entries_in_flight_max = PIPELINED_ENTRIES if is_far else 1
+        is_far = round_trip >= LONG_ROUND_TRIP_SECONDS and not self.is_starved
+        self.entries_in_flight_max = self._count_syncs_per_round_trip(peers) if is_far else 1
         floor = self._floor_seconds if self._clock.monotonic() < self._floor_until else 0.0
         self._sync_seconds = delays.syncs.repeated_peak
         self._set_message_seconds(
             max(ROUND_TRIPS_PER_RESPONSE * round_trip, PROCESSOR_WAITS_PER_RESPONSE * processor_wait, floor)
         )
 
-    def _are_links_slowest(self, peers: Sequence[str]) -> bool:
+    def _count_syncs_per_round_trip(self, peers: Sequence[str]) -> int:
         usual = self.delays.find_round_trip_to_majority(peers, lambda link: link.minimum)
-        return usual >= max(LONG_ROUND_TRIP_SECONDS, 2 * self.delays.syncs.latest)
+        if usual < LONG_ROUND_TRIP_SECONDS:
+            return 1
+        return max(1, int(usual / max(self.delays.syncs.latest, usual / PIPELINED_ENTRIES)))
 
     def expect_delay(self, seconds: float) -> None:
         """Allow for a delay at once and for a while, because a peer that takes so long is known to be working."""

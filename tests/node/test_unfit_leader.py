@@ -19,7 +19,7 @@ LIFE_MS = 600_000
 SOURCES = {"sources": ["ucxl://a"]}
 NOT_SLOW: Any = {
     "slow_parts": SimpleNamespace(on_elected=lambda: None, choose_faster_member=lambda _: None),
-    "are_other_disks_faster": lambda: False,
+    "list_faster_disks": list,
 }
 ALL_REACHED: Any = SimpleNamespace(find_better_leaders=list, list_members_with_low_disk=list)
 

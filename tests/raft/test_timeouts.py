@@ -125,3 +125,28 @@ def test_a_follower_that_catches_up_applies_entries_in_slices(group, leader, fol
     group.mend(leader.name, follower.name)
     group.run_until(lambda: follower.state() == leader.state(), 0.5)
     assert max(applied_per_tick) == 1
+
+
+def test_a_hung_disk_is_noticed_although_one_follower_was_an_entry_behind(group, leader, follower):
+    follower.sync_seconds = lambda: 0.03
+    write(group, 1)
+    leader.sync_seconds = lambda: math.inf
+    leader.propose(b"hangs")
+    group.run_until(lambda: group.leader() in group.others(leader), 2.5)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("leaders_sync", "followers_sync"), [(0, 0.04), (0, 0.6), (0.04, 0.04)])
+def test_pipelined_entries_leave_each_disk_time_for_the_state(group, leader, leaders_sync, followers_sync):
+    SlowMachines(SlowSpell(followers_sync, round_trip=0.12), group.hosts.values(), group.network, group.loop)
+    leader.sync_seconds = lambda: leaders_sync
+    group.run(3)
+    for _ in range(4):
+        committed, idle = leader.raft.commit_index, set()
+        for _ in range(200):
+            leader.propose(b"%f" % group.now)
+            group.run(0.01)
+            idle |= {host.name for host in group.hosts.values() if host.raft.disk_stall_seconds is None}
+    assert leader.raft.timeouts.entries_in_flight_max > 1
+    assert idle == set(group.hosts)
+    assert min(host.raft.applied_index for host in group.hosts.values()) > committed
