@@ -2488,6 +2488,7 @@ components:
         properties:
           what: {type: string, description: "Text for people"}
           who: {enum: [operator, admin, policy signer, agents, members, electors, helper, leader, provisioner, clock]}
+          on_runner: {type: boolean, description: "True if `who` is `helper`, and the project's runner does that part"}
           step: {type: [string, "null"], description: "The transition that ends the wait"}
           opens_in_ms: {type: [integer, "null"], description: "While the window of that transition is closed, the time until it opens"}
           remedies:

@@ -10,10 +10,12 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swoosh.state import MergeQueue, ProjectRegions, Runner, Runners
+from swoosh.state import MergeQueue, MergeWarning, ProjectRegions, Runner, Runners
 from swoosh.wait_reasons import ResponsibleParty, WaitReason
 
 HELPER_FAILED_CODE = "helper_failed"
+COMMAND_PROMPT = "$ "
+"""If the ``detail`` of a warning that stops all work begins with this, the rest is the command for its advice."""
 _GRACE_MS_BY_WARNING_CODE = {
     HELPER_FAILED_CODE: 0,
     "base_missing": 0,
@@ -23,7 +25,7 @@ _GRACE_MS_BY_WARNING_CODE = {
 
 
 class Obstacle(NamedTuple):
-    """Describes one cause. ``key`` stays the same while it lasts, and ``text`` consists of whole sentences."""
+    """Describes one cause. ``key`` is the same if it comes back, and ``text`` consists of whole sentences."""
 
     key: str
     title: str
@@ -32,18 +34,29 @@ class Obstacle(NamedTuple):
     since_ms: int | None = None
 
 
+def stops_all_work(warning: MergeWarning) -> bool:
+    """Return whether the warning is an obstacle if it lasts."""
+    return warning.code in _GRACE_MS_BY_WARNING_CODE
+
+
+def get_warning_command(warning: MergeWarning) -> str | None:
+    """Return the command that the helper has recorded with a warning, if any."""
+    has_command = stops_all_work(warning) and warning.detail.startswith(COMMAND_PROMPT)
+    return warning.detail.removeprefix(COMMAND_PROMPT) if has_command else None
+
+
 def list_obstacles(queue: MergeQueue, now_ms: int) -> list[Obstacle]:
     """List what stops the project's work. A runner's own report comes first, since warnings mostly follow from it."""
     return list_runner_obstacles(queue, now_ms) or [
         Obstacle(
-            f"{each.code}:{each.since_ms}",
+            each.code,
             "The work has stopped",
             " ".join(map(_to_sentence, filter(None, (each.text, each.advice)))),
-            since_ms=each.since_ms,
+            get_warning_command(each),
+            each.since_ms,
         )
         for each in queue.warnings or ()
-        if each.code in _GRACE_MS_BY_WARNING_CODE
-        and max(0, now_ms - each.since_ms) >= _GRACE_MS_BY_WARNING_CODE[each.code]
+        if stops_all_work(each) and max(0, now_ms - each.since_ms) >= _GRACE_MS_BY_WARNING_CODE[each.code]
     ]
 
 
@@ -61,7 +74,7 @@ def list_runner_obstacles(queue: MergeQueue, now_ms: int) -> list[Obstacle]:
         return []
     last = max(runners.machines.values(), key=lambda each: each.until_ms)
     text = f"All runners are gone. The last was {last.name}; start it again on its machine."
-    gone = Obstacle(f"gone:{last.until_ms}", "All runners are gone", text, last.start_command or None, last.until_ms)
+    gone = Obstacle("gone", "All runners are gone", text, last.start_command or None, last.until_ms)
     problems = [problem for each in present or [last] for problem in _describe_problems(each)]
     return problems if present else [gone, *problems]
 
@@ -75,7 +88,12 @@ def list_standby_problems(queue: MergeQueue, now_ms: int) -> list[Obstacle]:
 
 
 def remove_misleading_remedies(waits: Iterable[WaitReason], queue: MergeQueue, now_ms: int) -> list[WaitReason]:
-    """Remove the advice to start a helper or an agent, where a runner does that or the cause is known to be another."""
+    """Remove the advice to start a helper or an agent, where a runner does that or the cause is known to be another.
+
+    Also mark the helper's part as the runner's.
+    """
+    if queue.runners:
+        waits = (replace(each, on_runner=True) if each.who is ResponsibleParty.HELPER else each for each in waits)
     parties = {ResponsibleParty.HELPER} if queue.runners or list_obstacles(queue, now_ms) else set()
     if list_runner_obstacles(queue, now_ms):
         parties |= {ResponsibleParty.AGENTS, ResponsibleParty.MEMBERS}
@@ -101,7 +119,7 @@ def _list_present_runners(runners: Runners, now_ms: int) -> list[Runner]:
 
 def _describe_problems(runner: Runner) -> Iterator[Obstacle]:
     for each in runner.problems:
-        key, text = f"{runner.name}:{each.code}:{each.since_ms}", _to_sentence(f"On {runner.name}: {each.text}")
+        key, text = f"{runner.name}:{each.code}", _to_sentence(f"On {runner.name}: {each.text}")
         yield Obstacle(key, f"The runner {runner.name} has a problem", text, each.command or None, each.since_ms)
 
 

@@ -100,7 +100,8 @@ class _ProjectWaitReasonFinder:
             yield WaitReason("the end of its agents' pause", ResponsibleParty.OPERATOR, "AGENTS_RESUMED", (resume,))
         queue = regions.tasks.queue or MergeQueue()
         for each in list_obstacles(queue, self._now_ms):
-            remedies = (SuggestedCommand("On that machine", each.command),) if each.command else ()
+            purpose = "On that machine" if queue.runners else "To do so"
+            remedies = (SuggestedCommand(purpose, each.command),) if each.command else ()
             what = f"its {'runner' if queue.runners else 'helper or `swoosh up`'}. {each.text.removesuffix('.')}"
             yield WaitReason(what, ResponsibleParty.OPERATOR, None, remedies)
         yield from remove_misleading_remedies(self._iter_work_wait_reasons(), queue, self._now_ms)

@@ -42,7 +42,8 @@ class WaitReason(msgspec.Struct, frozen=True):
     """Describes one thing that a project waits for. ``what`` completes the sentence "It waits for …".
 
     ``step`` is the transition that ends the wait, if there is a single one. ``opens_in_ms`` is set while the window of
-    that transition is closed.
+    that transition is closed. ``on_runner`` says that a runner does the helper's part; it is no party of its own, since
+    earlier commands refuse one that they do not know.
     """
 
     what: str
@@ -50,6 +51,12 @@ class WaitReason(msgspec.Struct, frozen=True):
     step: str | None = None
     remedies: tuple[SuggestedCommand, ...] = ()
     opens_in_ms: int | None = None
+    on_runner: bool | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def party_name(self) -> str:
+        """Return the word for the party that must act."""
+        return "runner" if self.on_runner else self.who.value
 
     @property
     def needs_person(self) -> bool:

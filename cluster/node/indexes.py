@@ -76,6 +76,7 @@ class ProjectIndexEntry(NamedTuple):
     is_made_for_brief: bool = False
     """Its council works on the board, for the one brief with which a webhook or a request has created it."""
     identity: RepositoryIdentity | None = None
+    has_runners: bool = False
 
     @property
     def repository_keys(self) -> set[str]:
@@ -102,7 +103,22 @@ class ProjectIndex(LazyProjectIndex):
         """Return the projects whose repository has this ``identity``, or else has had one of the ``addresses``.
 
         The spelling of an address does not matter. A repository that is known to have another id does not match.
+        A runners' project matches only by its first address, since its runners could report any other repository.
         """
+        places = {*map(normalize_repository_address, addresses)}
+        return [
+            name
+            for name in self._find_candidates(addresses, identity)
+            if not (entry := self._entries[name]).has_runners
+            or normalize_repository_address(entry.repository) in places
+        ]
+
+    def find_reported_by_runners(self, addresses: Sequence[str], identity: RepositoryIdentity | None) -> list[str]:
+        """Return the open projects whose runners report that they serve this repository. Write nothing to these."""
+        entries = ((name, self._entries[name]) for name in self._find_candidates(addresses, identity))
+        return [name for name, entry in entries if entry.has_runners and not entry.is_closed]
+
+    def _find_candidates(self, addresses: Sequence[str], identity: RepositoryIdentity | None) -> list[str]:
         found = {name for each in addresses for name in self._by_repository.get(normalize_repository_address(each), ())}
         if identity:
             found = {name for name in found if not (known := self._entries[name].identity) or known.id == identity.id}
@@ -124,8 +140,9 @@ class ProjectIndex(LazyProjectIndex):
         members = tuple(IndexedMember(intern(each.principal), intern(each.role)) for each in regions.council.members)
         for_brief = bool(regions.meta.formation and regions.council.board)
         identity = get_repository_identity(regions.meta, regions.tasks.rules)
+        has_runners = bool(regions.tasks.queue and regions.tasks.queue.runners)
         new = ProjectIndexEntry(
-            regions.meta.repository, members, regions.lifecycle.phase == "TERMINATED", for_brief, identity
+            regions.meta.repository, members, regions.lifecycle.phase == "TERMINATED", for_brief, identity, has_runners
         )
         old, self._entries[project_id] = self._entries.get(project_id, ProjectIndexEntry()), new
         insert_or_remove_key(self.ids, project_id, True)

@@ -17,21 +17,25 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
+from msgspec.structs import replace
+
 from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.councils.interfaces import CouncilRepository
 from cluster.agents.forges import discovery
 from cluster.agents.forges.discovery import ForgeConnection, GitRemote
 from cluster.agents.forges.tokens import HostChosenBy, TokenFinder
 from cluster.agents.home import RepositoryHome, find_repository_home, open_cached_clone
-from cluster.agents.interfaces import SandboxMode
+from cluster.agents.interfaces import RepositoryError, SandboxMode
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL
 from cluster.agents.local.check_adoption import CheckSuggester
 from cluster.agents.local.databases import prepare_for_workspaces
 from cluster.agents.local.drivers import ProjectDrivers
+from cluster.agents.local.helper_remedies import PLAIN_REMEDY, HelperRemedy, build_base_branch_remedy
 from cluster.agents.merging.repository import GitMergeRepository
+from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.rules import CHECK_SECONDS
-from cluster.agents.policy.tasks.source_issue import find_brief_from_issue, parse_source_issue_url
+from cluster.agents.policy.tasks.source_issue import map_issues_to_briefs
 from cluster.agents.project_repository import read_project_repository
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.settings import WorkspaceOptions
@@ -42,10 +46,11 @@ from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from cluster.worker.brief_issues import ClosedBriefSuspender
 from cluster.worker.council import CouncilService
 from cluster.worker.git_content import GitContent
-from cluster.worker.helper_problems import RESTART_ADVICE, HelperProblemReporter
+from cluster.worker.helper_problems import HelperProblemReporter, warn_with_remedy
 from swoosh.client import Accepted, Board, Client, ClientError, Outcome, Unavailable
 from swoosh.client.client import RESYNC_EVENT_ID
-from swoosh.state import ConflictSource, Delivery, ForgeKind
+from swoosh.obstacles import stops_all_work
+from swoosh.state import ConflictSource, Delivery, ForgeKind, MergeWarning
 
 SERVICE_RETRY_SECONDS = 60.0
 """Sets how long the helper waits before it restarts a project's merger or council service after a failure."""
@@ -84,6 +89,7 @@ class HelperSettings:
     excluded: Collection[str] = ()
     """Lists the projects that the helper skips because another process serves them."""
     workspaces: WorkspaceOptions = field(default_factory=WorkspaceOptions)
+    restart: HelperRemedy = PLAIN_REMEDY
 
     def includes_project(self, project: str) -> bool:
         """Return whether the helper serves this project."""
@@ -104,12 +110,22 @@ class HelperService(Enum):
 class _SharedStreamBoard(MergerBoardWithMemoryFallback):
     """Implements a project's board that learns of changes from the helper's single event stream for all projects.
 
-    The board also prints a message for each task that is merged or reopened.
+    The board also prints a message for each task that is merged or reopened, and adds the helper's remedy to each
+    warning that stops the work.
     """
 
-    def __init__(self, client: Client, project: str, clock: Clock, say: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        client: Client,
+        project: str,
+        clock: Clock,
+        say: Callable[[str], None],
+        restart: HelperRemedy = PLAIN_REMEDY,
+    ) -> None:
         super().__init__(client, project, clock)
-        self._say = say
+        self._say, self._restart = say, restart
+        self.repository: GitMergeRepository | None = None
+        """Is set once the merger has opened it."""
         self._listeners: dict[asyncio.Event, tuple[str, ...]] = {}
         """What wakes each caller of ``changes``, and the steps that it ignores."""
         self.has_runners = asyncio.Event()
@@ -134,6 +150,29 @@ class _SharedStreamBoard(MergerBoardWithMemoryFallback):
                 changed.clear()
         finally:
             del self._listeners[changed]
+
+    async def warn(self, warning: MergeWarning) -> Outcome:
+        if not stops_all_work(warning):
+            return await super().warn(warning)
+        text, remedy = warning.text, self._restart
+        if warning.code == MergerProblem.BASE_MISSING:
+            text, remedy = await self.explain_missing_base()
+        return await warn_with_remedy(super().warn, replace(warning, text=text), remedy)
+
+    async def explain_missing_base(self) -> tuple[str, HelperRemedy]:
+        """Return the problem and its remedy. The drivers' own advice names an option that only `swoosh up` has."""
+        with suppress(ClientError, RepositoryError, OSError):
+            rules, default = (
+                (await self.excerpt()).board.rules,
+                self.repository and await self.repository.find_default_branch(),
+            )
+            if default and rules.base not in ("", default):
+                return f"the repository has no branch {rules.base}", build_base_branch_remedy(
+                    self.project, rules, default
+                )
+        return "the repository lacks the base branch", HelperRemedy(
+            "Push it from a clone that has checked it out.", "git push origin HEAD"
+        )
 
     async def merged(
         self, task: str, commit: str, merged: str, *, check: int = 0, pull_request: int = 0, idem_key: str | None = None
@@ -209,9 +248,13 @@ class Helper:
                     served = boards.setdefault(project, {})
                     for service in services:
                         if service not in served:
-                            served[service] = _SharedStreamBoard(self.client, project, self.clock, self.say)
+                            served[service] = _SharedStreamBoard(
+                                self.client, project, self.clock, self.say, self.settings.restart
+                            )
                             if project not in reporters:
-                                reporters[project] = HelperProblemReporter(Board(self.client, project), self.clock)
+                                reporters[project] = HelperProblemReporter(
+                                    Board(self.client, project), self.clock, self.settings.restart
+                                )
                             serving.append(
                                 asyncio.ensure_future(self._serve(served[service], service, reporters[project]))
                             )
@@ -227,7 +270,7 @@ class Helper:
             if self.settings.includes_project(row["project"]) and _list_needed_services(row["phases"]):
                 board = Board(self.client, row["project"])
                 if await _has_remote_repository(board) and not await self._is_left_to_runners(board):
-                    await HelperProblemReporter(board, self.clock).report(None, error, RESTART_ADVICE)
+                    await HelperProblemReporter(board, self.clock, self.settings.restart).report(None, error)
 
     async def _fetch_needed_services(self) -> dict[str, list[HelperService]]:
         """Fetch the services that each project needs. Retry until the cluster responds."""
@@ -270,7 +313,9 @@ class Helper:
                 if problem != last_problem or self.clock.monotonic() >= remind_at:
                     last_problem, remind_at = problem, self.clock.monotonic() + FAILURE_REMINDER_SECONDS
                     board.print_project_message(problem)
-                if not isinstance(error, Unavailable) and await _has_remote_repository(board):
+                if isinstance(error, discovery.BaseBranchMissing):
+                    await reporter.report(service, *await board.explain_missing_base())
+                elif not isinstance(error, Unavailable) and await _has_remote_repository(board):
                     await reporter.report(service, problem)
                 await self.clock.sleep(SERVICE_RETRY_SECONDS)
 
@@ -331,6 +376,7 @@ class Helper:
         """Check the access to the project's forge, if the helper uses one, and return the project's drivers."""
         await prepare_for_workspaces(home, self.settings.workspaces, self.clock, board.print_project_message, None)
         access, repository = self.settings.forge, GitMergeRepository(home, self.clock, self.settings.sandbox)
+        board.repository = repository
         assemble = partial(
             ProjectDrivers,
             board,
@@ -359,8 +405,7 @@ class Helper:
         self, board: _SharedStreamBoard, home: RepositoryHome, access: ForgeAccess
     ) -> ForgeConnection:
         connection = await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
-        if not access.only_pull_requests:
-            connection.tracker.follow(board, board.print_project_message)
+        connection.tracker.follow(board, board.print_project_message)
         return connection
 
     async def _connect_to_forge(self, remote: GitRemote, access: ForgeAccess) -> ForgeConnection:
@@ -402,8 +447,9 @@ async def _is_project_made_for_brief(board: _SharedStreamBoard) -> bool:
 async def _find_brief_issue_number(board: _SharedStreamBoard, connection: ForgeConnection) -> int | None:
     """Return the number of the issue whose webhook has created the project, or None if a request has created it."""
     tasks = (await board.read()).tasks
-    if (name := find_brief_from_issue(tasks)) and (url := parse_source_issue_url(tasks[name])):
-        return int(url["number"])
+    for number, name in map_issues_to_briefs(tasks).items():
+        if not tasks[name].removed:
+            return number
     if tasks or connection.forge.kind is not ForgeKind.GITEA:
         return None
     labelled = await connection.forge.list_labelled_issues(BRIEF_ISSUE_LABEL)  # a long id has lost its number

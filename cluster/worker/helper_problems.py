@@ -2,41 +2,52 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from contextlib import suppress
 
 from cluster.agents.credentials import FORGE_CREDENTIALS
+from cluster.agents.local.helper_remedies import HelperRemedy
 from cluster.agents.policy.merging.problems import MergerProblem
 from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS, NoticeKind, UserNotice
 from cluster.agents.policy.text import sanitize_text_beginning
 from cluster.agents.steps import propose_with_text_or_placeholder
 from cluster.runtime.clock import Clock
 from swoosh import limits
-from swoosh.client import Accepted, Board, ClientError
+from swoosh.client import Accepted, Board, ClientError, Outcome, Refused
 from swoosh.state import MergeWarning
 
 CHECK_INTERVAL_SECONDS = 15.0
-RETRY_ADVICE = "Correct that where the helper runs. It tries again each minute, and reads its token file again."
-RESTART_ADVICE = "Correct that where the helper runs, and start it again."
+
+
+async def warn_with_remedy(
+    warn: Callable[[MergeWarning], Awaitable[Outcome]], warning: MergeWarning, remedy: HelperRemedy
+) -> Outcome:
+    """Record the warning with the remedy, or else without it, since a policy may forbid a host's name or a path."""
+    outcome = await warn(remedy.add_to(warning))
+    return await warn(warning) if isinstance(outcome, Refused) else outcome
 
 
 class HelperProblemReporter:
     """Keeps one warning on a project's board while any of the helper's services for that project has a problem."""
 
-    def __init__(self, board: Board, clock: Clock) -> None:
-        self._board, self._clock = board, clock
-        self._problems: dict[Hashable, str] = {}
+    def __init__(self, board: Board, clock: Clock, restart: HelperRemedy) -> None:
+        self._board, self._clock, self._restart = board, clock, restart
+        self._problems: dict[Hashable, tuple[str, HelperRemedy]] = {}
         self._may_have_warning = True  # from before a restart
 
-    async def report(self, service: Hashable, problem: str, advice: str = RETRY_ADVICE) -> None:
+    async def report(self, service: Hashable, problem: str, remedy: HelperRemedy | None = None) -> None:
         """Record the problem of a service, unless the board has it already, or that of another service."""
-        self._problems[service], self._may_have_warning = problem, True
-        first = FORGE_CREDENTIALS.remove_tokens(next(iter(self._problems.values()))).rstrip(".")
+        self._problems[service], self._may_have_warning = (problem, remedy or self._restart), True
+        problem, remedy = next(iter(self._problems.values()))
+        first = FORGE_CREDENTIALS.remove_tokens(problem).rstrip(".")
         text = sanitize_text_beginning(f"the helper cannot serve this project: {first}", limits.TEXT_CHARS_MAX)
         with suppress(ClientError):
             if (recorded := await self._read_warning()) is None or recorded.text != text:
                 await propose_with_text_or_placeholder(
-                    lambda shown: self._board.warn(MergeWarning(MergerProblem.HELPER_FAILED, shown, advice)), text
+                    lambda shown: warn_with_remedy(
+                        self._board.warn, MergeWarning(MergerProblem.HELPER_FAILED, shown), remedy
+                    ),
+                    text,
                 )
 
     async def watch_running_service(self, service: Hashable, notices: Callable[[], Iterable[UserNotice]]) -> None:

@@ -3,4 +3,5 @@ set -eu
 for file in /run/secrets/.[!.]*; do
     [ ! -f "$file" ] || { install -m 600 "$file" /dev/shm/ && ln -sf "/dev/shm/${file##*/}" "$HOME/"; }
 done
+export SWOOSH_HELPER_STARTED_BY=apply
 exec swoosh helper --key /run/secrets/helper.pem "$@"

@@ -13,6 +13,7 @@ services:
     command: [helper, --key, /app/data/helper.pem]
     environment:
       SWOOSH_ENDPOINTS: http://swoosh:8080
+      SWOOSH_HELPER_STARTED_BY: swarm # selects the command that is shown with its problems
       HOME: /app/data # for git's credentials, and the clones
       TMPDIR: /app/data
     networks: [clients]

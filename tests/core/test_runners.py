@@ -6,10 +6,16 @@ from chaos.workload.solo import the_chart
 from cluster.agents.policy.views.needs import BoardNeedsCollector
 from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
-from swoosh.obstacles import find_end_of_runner_service, list_obstacles, list_standby_problems
+from swoosh.obstacles import (
+    find_end_of_runner_service,
+    list_obstacles,
+    list_standby_problems,
+    remove_misleading_remedies,
+)
 from swoosh.outcome import Accepted
 from swoosh.project_status import compute_project_status
 from swoosh.state import ProjectUsage
+from swoosh.wait_reasons import ResponsibleParty, WaitReason
 from tests.helpers.core.solo_board import Story
 
 TOKEN = {"code": "forge", "text": "the token is refused", "command": "swoosh doctor /srv/atlas"}
@@ -58,13 +64,13 @@ def test_only_a_runner_that_can_work_replaces_one_that_cannot(solo):
     assert shown.text == "On op: the token is refused."
 
 
-def test_a_cause_keeps_its_key_until_it_ends(solo):
-    keys = []
+def test_a_cause_keeps_its_time_until_it_ends(solo):
+    times = []
     for problems in [TOKEN], [TOKEN | {"text": "other words"}], [], [TOKEN]:
         solo.now_ms += 10
         report(solo, "op", problems=problems)
-        keys += [each.key for each in obstacles(solo)]
-    assert keys[0] == keys[1] != keys[2]
+        times += [each.since_ms for each in obstacles(solo)]
+    assert times[0] == times[1] != times[2]
 
 
 @pytest.mark.parametrize("inputs", [{"ready": False, "problems": [TOKEN]}, {"lease_ms": 0}])
@@ -83,3 +89,9 @@ def test_the_page_and_explain_show_the_same_cause_and_it_raises_the_alert(solo, 
     assert find_end_of_runner_service(regions) <= solo.now_ms
     solo.propose("AGENTS_PAUSED", {}, signer="op")
     assert find_end_of_runner_service(solo.regions()) is None
+
+
+def test_a_runners_project_waits_for_no_helper(solo):
+    waits = [WaitReason("a merge", each) for each in (ResponsibleParty.HELPER, ResponsibleParty.OPERATOR)]
+    shown = remove_misleading_remedies(waits, solo.regions().tasks.queue, solo.now_ms)
+    assert [each.party_name for each in shown] == ["runner", "operator"]

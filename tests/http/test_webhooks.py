@@ -283,6 +283,34 @@ async def test_a_brief_keeps_its_project_under_a_new_name_and_another_repository
     assert set(site.desk.machine.project_ids()) - before == {first, second} and first != second
 
 
+async def test_a_brief_keeps_a_project_that_has_no_id_of_its_renamed_repository(site: Site) -> None:
+    brief, other, copy = (Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief: Survey") for _ in range(3))
+    opened = brief.opened()
+    del opened["repository"]["id"]
+    first = (await site.hears("gitea", opened)).body["project_id"]
+    brief.at, other.at, other.text, copy.at = "team/globe", "team/ledger", "It lacks sums.", "team/copy"
+    for event in brief.labelled("mona", "urgent"), brief.edited("mona", "New"):
+        assert first in (await site.hears("gitea", event)).body["reason"]
+    younger = copy.labelled("mona", "urgent")
+    younger["issue"]["created_at"] = "2099-01-01T00:00:00Z"
+    for event in other.labelled("mona", "urgent"), younger:
+        assert (await site.hears("gitea", event)).status == 201
+
+
+async def test_a_runner_that_reports_another_repository_gets_none_of_its_issues(site: Site) -> None:
+    own, other = Issue("gitea", "lena"), Issue("gitea", "lena", title="Private")
+    other.at = "team/ledger"
+    await site.hears("gitea", own.opened())
+    site.does("gitea", "RUNNERS_ENABLED", {}, by="admin")
+    repository = other.opened()["repository"]
+    report = {"id": str(repository["id"]), "address": repository["html_url"], "replaces": True}
+    site.does("gitea", "REPOSITORY_IDENTIFIED", report)
+    assert "the runners of gitea" in (await site.hears("gitea", other.opened())).body["reason"]
+    site.desk.begins("ledger", repository=repository["clone_url"])
+    await site.hears("gitea", other.opened())
+    assert (site.task("ledger").title, site.task("gitea").title) == ("Private", own.title)
+
+
 async def test_a_design_brief_begins_one_project(site: Site) -> None:
     brief = Issue("gitea", "mona", title="Design Brief: Survey")
     brief.at = "chorus/Atlas"

@@ -144,7 +144,7 @@ async def test_a_long_brief_goes_through_an_unmet_criterion_to_its_end(found, ma
     admin.sh(re.search("swoosh propose TASKS_CONFIGURED .*", (admin.folder / "terminal-0.log").read_text())[0])
 
     atlas.edit_issue("ada", number, text="Parse times too. End with a manual.")
-    wait_for_comment("Not verified yet")
+    wait_for_comment("SWOOSH: Needs you")
     atlas.close("ada", number)
     wait_for_comment("The brief was dropped: its issue was closed")
 

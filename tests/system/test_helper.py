@@ -112,4 +112,5 @@ async def test_a_helper_opens_pull_requests(place: Place) -> None:
         helper.close()
         place.help("first", *options)  # it would look again within a minute; a new one does so at once
         tasks = await place.cluster.wait_for("both merges", all_are("MERGED", board))
+    assert (await board.read()).rules.repository.address == forge.url
     assert {task.merged for task in tasks.values()} <= set(atlas.git("rev-list", "main").split())

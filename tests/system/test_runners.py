@@ -35,10 +35,10 @@ def test_two_commands_serve_a_repository_and_a_standby_takes_over(site):
     site.atlas.open_issue("ada", "Name the seas", labels=["swoosh"])
     until("the standby's pull request", lambda: len(site.atlas.pulls()) == 2, second)
     second.program.interrupt()
-    assert f"swoosh up {second.top} --agent claude --sandbox off --service" in site.shows("explain")
+    restart = re.search("On that machine: (.*)", site.shows("explain"))[1]
 
     (second.folder / "bin/claude").unlink()
-    second.starts(second.service, second.home)
+    second.starts(restart, second.home)
     until("the cause", lambda: re.search("On runner-2: .*claude", site.shows("explain")), second)
     assert re.search("On runner-2: .*claude", site.shows("tasks"))
     number = site.atlas.open_issue("ada", "Name the lakes", labels=["swoosh"])
@@ -144,5 +144,29 @@ def test_a_helper_that_cannot_start_says_so_in_a_runners_project_only_if_it_name
         f"swoosh helper --forge --forge-token-file token --cluster my-cluster --key {site.cluster.keys}/proposer.pem"
     )
     for options, is_shown in ("", False), (f"--project {site.project}", True):
-        assert "is empty" in site.admin.tries(f"touch token; {helper} {options}").stderr
-        assert ("the token file token is empty" in site.shows("tasks")) == is_shown
+        assert "cannot be read" in site.admin.tries(f"{helper} {options}").stderr
+        assert ("the token file token cannot be read" in site.shows("tasks")) == is_shown
+
+
+def test_the_commands_for_a_helpers_problems_work_as_printed(site):
+    def wait_for_command(cause):
+        pattern = rf"{cause}.*\n *To do so: (.*)"
+        command = until(cause, lambda: re.search(pattern, site.shows("explain")), admin)[1]
+        assert command in site.shows("tasks")
+        return command
+
+    admin, keys = site.admin, site.cluster.keys
+    admin.store_login(site.atlas.remote_of("grace"))
+    about = json.dumps({"brief": "Maps", "repository": site.atlas.remote})
+    site.shows(f"propose PROJECT_CREATED --inputs '{about}'")
+    operator = f"--cluster my-cluster --key {keys}/operator.pem"
+    rules = json.dumps({"base": "trunk", "check": "make test"})
+    configure = f"swoosh propose TASKS_CONFIGURED --project {site.project} --inputs '{rules}' {operator}"
+    until("the rules", lambda: admin.tries(configure).returncode == 0)
+    options = f"--forge --forge-token-file token --project {site.project} --cluster my-cluster"
+    assert admin.tries(f"swoosh helper {options} --key {keys}/proposer.pem").returncode == 1
+    (admin.top / "token").write_text(site.gitea.new_token("grace"))
+    admin.starts(wait_for_command("token cannot be read").replace(" && ", "\n"), admin.home)
+    admin.sh(f"{wait_for_command('has no branch trunk')} {operator}")
+    changed = json.loads(site.shows("tasks -o json"))["rules"]
+    assert (changed["Base"], changed["Check"]) == ("main", "make test")

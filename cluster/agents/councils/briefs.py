@@ -125,6 +125,8 @@ async def add_issue_brief(
     name = _choose_issue_brief_id(source, tasks)
     listed, whole = _list_issue_items(text, board.project, source), NewGoal.from_text(text)
     items = [each for each in listed if each["id"] not in tasks]
+    if listed and not items:
+        raise ValueError("all its open items have had their tasks; for more work, add an item or reword one")
     if outside and len(items) > limits.PROPOSED_TASKS_MAX:
         raise ValueError(
             f"the checklist has {len(items):,} open items, and one that waits for acceptance may have "

@@ -28,6 +28,10 @@ GIT_TIMEOUT_SECONDS = 60.0
 _NO_PROMPT_VARIABLES = {"GIT_ASKPASS": "", "SSH_ASKPASS": "", "GCM_INTERACTIVE": "never"}
 
 
+class BaseBranchMissing(GitError):
+    """The remote lacks the branch that pull requests go to."""
+
+
 @dataclass(frozen=True, slots=True)
 class GitRemote:
     """Identifies the git remote ``name`` of the repository in ``git_folder``."""
@@ -178,7 +182,8 @@ async def check_push_access(connection: ForgeConnection, base: str, clock: Clock
 
     Raises:
         GitRemoteUnavailable: the remote does not respond.
-        GitError: the remote refuses the push, or lacks the branch.
+        GitError: the remote refuses the push.
+        BaseBranchMissing: it lacks the branch.
     """
     name, branches = connection.remote.name, connection.remote.branches
     try:
@@ -197,7 +202,7 @@ async def check_push_access(connection: ForgeConnection, base: str, clock: Clock
             ) from None
         whose = f"the token from {connection.token_origin}" if connection.git_uses_token else "its own credentials"
         raise GitError(f"git may not push to {name} with {whose} ({message}); give them write access") from None
-    raise GitError(
+    raise BaseBranchMissing(
         f"{name} has no branch {base}, so no pull request can go there. Push it with `git push {name} {base}`, or name "
         "another with --base"
     )

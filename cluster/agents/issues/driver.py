@@ -28,7 +28,7 @@ from cluster.agents.issues.policy.facts import IssueFacts, ProjectFacts, Refused
 from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL, derive_issue_task_id, qualify_issue_task_id
 from cluster.agents.issues.policy.issue_view import IssueView
 from cluster.agents.issues.policy.obstacles import ObstacleHistory, list_issue_obstacles
-from cluster.agents.issues.policy.steps import CompleteChecklist, IssueStep, JudgeBrief, SteerTask
+from cluster.agents.issues.policy.steps import AddBrief, CompleteChecklist, IssueStep, JudgeBrief, SteerTask
 from cluster.agents.issues.proposer import StepHeld, propose_issue_step
 from cluster.agents.issues.reader import IssueReader
 from cluster.agents.issues.writer import CommentUnderWay, IssueWriter
@@ -55,6 +55,8 @@ The remaining writes are left to the next pass, so that they do not delay the ha
 """
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 10.0, 1_800.0
 """How long an issue is left alone after the forge has failed with it. The time doubles with each failure."""
+REFUSED_BRIEF_SECONDS = 600.0
+"""A refused brief is proposed again after this time, since the board may have room by then, or a newer statechart."""
 _IGNORED_TRANSITIONS = (*(each for each in PROGRESS_ONLY_TRANSITIONS if each != "TASK_CLAIMED"), "TASK_STEERED")
 """Lists the transitions after which the forge need not be polled sooner.
 
@@ -82,6 +84,7 @@ class _TrackedIssue:
         is_outdated: The issue must be read before ``view`` is used.
         settled_for: Holds the state of the board for which nothing was due.
         refusals: Lists the steps that are not sent again.
+        retry_brief_at: At this time, a brief that the cluster has refused is proposed again.
         complete_checklist: Names the brief whose items are known to be on the board.
         other_checkboxes: Holds the text of its brief, with the checkboxes in it that are no tasks.
         failures: They are keyed by the method that has failed, so that a comment which cannot be written holds up no
@@ -95,6 +98,7 @@ class _TrackedIssue:
     read_in_pass: int = 0
     settled_for: object = None
     refusals: list[RefusedIssueStep] = field(default_factory=list)
+    retry_brief_at: float = math.inf
     edited_at: float = -math.inf
     complete_checklist: str | None = None
     other_checkboxes: tuple[str, Sequence[str]] = "", ()
@@ -276,6 +280,9 @@ class IssueSync:
             return []
         for number in [self._only_brief] if self._only_brief else self._list_issues_with_work(board):
             self._track_issue(number)
+        for each in self._followed.values():
+            if self._clock.monotonic() >= each.retry_brief_at:
+                each.refusals, each.settled_for, each.retry_brief_at = [], None, math.inf
         facts = {number: self._gather_facts(each, board) for number, each in self._followed.items()}
         unfinished = [number for number in facts if not all(task.is_finished for task in facts[number].work.values())]
         in_work = [each for each in facts if any(task.state == TaskState.CLAIMED for task in facts[each].work.values())]
@@ -301,8 +308,10 @@ class IssueSync:
         if self._own_place is None:
             project = await self._board.client.state(self._board.project, projection=["Meta"])
             self._own_place = normalize_repository_address(project.projection["Meta"]["Repository"]) if project else ""
-            if project and self._only_brief:
-                self._project = replace(self._project, first_text=project.projection["Meta"]["Brief"])
+            if project:
+                meta = project.projection["Meta"]
+                first_text = meta["Brief"] if self._only_brief else None
+                self._project = replace(self._project, first_text=first_text, created_hlc=meta["CreatedHLC"])
         needs = BoardNeedsCollector(BoardViewInputs(self._board.project, snapshot, self._clock.wall_us() // 1000))
         runners = snapshot.queue.runners.machines.values() if snapshot.queue.runners else ()
         self._project = replace(
@@ -424,6 +433,8 @@ class IssueSync:
                 each for each in issue.refusals if isinstance(step, steering) or type(each.step) is not type(step)
             ]
             issue.refusals = [*others, RefusedIssueStep(step, why)]
+            if isinstance(step, AddBrief | CompleteChecklist):
+                issue.retry_brief_at = self._clock.monotonic() + REFUSED_BRIEF_SECONDS
             self._say(f"the cluster refuses a step for issue {issue.number}: {why}")
         elif (
             not after.is_brief

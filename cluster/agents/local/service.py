@@ -101,6 +101,13 @@ def build_service_command(home: RepositoryHome) -> tuple[str, ...]:
     return build_python_command("cluster", "up", home.top, AS_SERVICE_FLAG)
 
 
+def format_restart_command(home: RepositoryHome) -> str:
+    """Return the command that starts the service again with its stored options and variables."""
+    if has_systemd():
+        return shlex.join(_build_systemctl_command("restart", derive_unit_name(home)))
+    return shlex.join(("swoosh", "up", str(home.top), AS_SERVICE_FLAG))
+
+
 def has_systemd() -> bool:
     """Return whether this machine was booted with systemd. Its variable SYSTEMD_OFFLINE says to leave it alone."""
     if os.environ.get("SYSTEMD_OFFLINE") == "1":

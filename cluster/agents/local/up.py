@@ -54,6 +54,7 @@ from cluster.agents.local.remote import explain_why_remote_unreadable, wait_for_
 from cluster.agents.local.runner_health import RunnerChecker, report_failure_if_runner
 from cluster.agents.local.runner_lease import RunnerLease
 from cluster.agents.local.server import ServerOperations
+from cluster.agents.local.service import format_restart_command
 from cluster.agents.local.sharing import start_sharing_branches_on_remote
 from cluster.agents.local.supervisor import ServiceFailed
 from cluster.agents.local.teams import AgentOptions
@@ -536,8 +537,10 @@ class _SwooshUpRun:
     async def _serve_as_runner(self, monitor: RunMonitor, work: Callable[[TaskRules], Awaitable[None]]) -> None:
         """Do the ``work`` while this runner is active, and otherwise stand by."""
         home, board, request, say = self.home, self.board, self.request, self.log.say
-        options = (*request.list_options_for_restart(), *["--service"] * (request.mode is RunMode.SERVICE))
-        start_command = shlex.join(("swoosh", "up", str(home.top), *options))
+        if request.mode is RunMode.SERVICE:
+            start_command = format_restart_command(home)
+        else:
+            start_command = shlex.join(("swoosh", "up", str(home.top), *request.list_options_for_restart()))
         checker = RunnerChecker(
             board,
             self.forge,

@@ -29,6 +29,9 @@ _NODE_DETAIL_PATTERN = re.compile(
 """This matches the stack frames and statistics with which Node's test runners end their output."""
 _PYTEST_DIFF_PATTERN = re.compile(r"(?m)^(FAILED .*)(?:\n .*)+")
 """This matches a line of pytest's summary, in the first group, and the diff that follows it where CI is set."""
+_FAILING_TESTS_PATTERN = re.compile(r"[^\n(]{,200}fail[^\n(]{,200} \(.+?\)\.(?!\S)")
+"""This matches a first sentence such as "the work fails the check (test_a, test_b)."."""
+_FAILING_TESTS_CHARS_MAX = 290
 _LONG_STACK_PATTERN = re.compile(r"(?m)^(([ \t]++)at .*[\d)]\n\2at .*[\d)]$)(?:\n\2at .*[\d)]$){2,}")
 """This matches a stack trace of Node or Java, which follows its error. The first group has the two innermost frames."""
 
@@ -92,9 +95,17 @@ def to_short_line(text: str, chars: int = SHORT_LINE_CHARS_MAX) -> str:
 
 
 def to_short_reason(text: str) -> str:
-    """Shorten the reason for a failure like ``to_short_line``, without separator rows, stack frames and diffs."""
+    """Shorten the reason for a failure like ``to_short_line``, without separator rows, stack frames and diffs.
+
+    A first sentence that names the failing tests is kept.
+    """
     plain = _PYTEST_DIFF_PATTERN.sub(r"\1", _NODE_DETAIL_PATTERN.sub("", text))
-    return to_short_line(_SEPARATOR_ROW_PATTERN.sub("", plain))
+    plain = _SEPARATOR_ROW_PATTERN.sub("", plain)
+    if not (found := _FAILING_TESTS_PATTERN.match(plain)):
+        return to_short_line(plain)
+    names = to_short_line(found[0], _FAILING_TESTS_CHARS_MAX)
+    room = max(SHORT_LINE_CHARS_MAX - len(names), SHORT_LINE_CHARS_MAX // 2)
+    return f"{names} {to_short_line(plain[found.end() :], room)}".strip()
 
 
 def format_name_list(names: Sequence[str], most: int = 30) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -15,14 +16,17 @@ if TYPE_CHECKING:
     from cluster.agents.home import RepositoryHome
 
 
-def create_forge_options_decorator(note: str = "") -> Callable[[CommandFunction], CommandFunction]:
+def create_forge_options_decorator(
+    note: str = "", *, checks_file: bool = True
+) -> Callable[[CommandFunction], CommandFunction]:
     """Return a decorator that adds the options --forge-token-file and --forge-api to a command.
 
-    ``note`` is an extra sentence for the help text of both options.
+    ``note`` is an extra sentence for the help text of both options. Without ``checks_file``, the command itself must
+    report a token file that it cannot read.
     """
     token_file = click.option(
         "--forge-token-file",
-        type=EXISTING_FILE,
+        type=EXISTING_FILE if checks_file else click.Path(dir_okay=False, readable=False, path_type=Path),
         help=f"A file with the forge's token. {note}Default: GH_TOKEN and the like, or the login of gh or glab.",
     )
     api = click.option(

@@ -4,6 +4,7 @@ projects.
 
 from __future__ import annotations
 
+import sys
 from contextlib import suppress
 from pathlib import Path
 
@@ -57,7 +58,7 @@ from swoosh.state import ForgeKind
     help="Open pull requests at this kind of forge, but take no tasks from issues. Closing a pull request opens its "
     "task again. Without --project or --forge-api, the token is sent to whatever host a project names.",
 )
-@create_forge_options_decorator()
+@create_forge_options_decorator(checks_file=False)
 @create_key_option("A key with the role proposer:execution; for councils, proposer:*")
 @add_connection_options
 def helper(
@@ -82,6 +83,7 @@ def helper(
     """
     from cluster.agents.credentials import FORGE_CREDENTIALS
     from cluster.agents.forges.tokens import ForgeTokenMissing, TokenFinder, hide_forge_tokens
+    from cluster.agents.local.helper_remedies import choose_restart_remedy
     from cluster.agents.workspace.sandbox import choose_sandbox_mode
     from cluster.agents.workspace.settings import WorkspaceOptions
     from cluster.worker.helper import ForgeAccess, Helper, HelperSettings
@@ -104,9 +106,9 @@ def helper(
             print_message(
                 "The token goes to whatever host a project names. To prevent that, name your forge with --forge-api."
             )
-        mode = SandboxMode(sandbox)
+        mode, restart = SandboxMode(sandbox), choose_restart_remedy(sys.argv[1:])
         settings = HelperSettings(
-            projects, check_timeout, mode, access, excluded, WorkspaceOptions(variables, teardown)
+            projects, check_timeout, mode, access, excluded, WorkspaceOptions(variables, teardown), restart
         )
         async with connection.create_client(key) as client:
             service = Helper(client, iter_project_rows, settings, SystemClock(), print_message)

@@ -50,6 +50,8 @@ async def install_service(request: UpOptions, prepare: Callable[[], Awaitable[bo
         await earlier.remove()
     notify = {NOTIFY_URLS_VARIABLE: " ".join(request.notify)} if request.notify else {}
     service.save_service_settings(home, request.list_options_for_restart(), notify)
+    if request.brief and request.auto_accept:
+        print_message("The service does not keep --yes, so the plans for later edits of the brief wait for you.")
     if not service.has_systemd():
         print_message(
             "This machine has no systemd, so nothing runs yet. Let your supervisor keep this command running:"

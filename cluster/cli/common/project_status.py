@@ -43,7 +43,9 @@ async def fetch_project_status(client: Client, project: str) -> ProjectStatus | 
 def format_wait_reason(awaited: WaitReason) -> str:
     """Format one reason why a project waits, with the party that must act and the time until its window opens."""
     window = f"its window opens in {duration_text(awaited.opens_in_ms)}" if awaited.opens_in_ms else ""
-    notes = (window,) if awaited.who is ResponsibleParty.CLOCK else filter(None, (f"from: {awaited.who}", window))
+    notes = (
+        (window,) if awaited.who is ResponsibleParty.CLOCK else filter(None, (f"from: {awaited.party_name}", window))
+    )
     return f"{awaited.what} ({'; '.join(notes)})"
 
 

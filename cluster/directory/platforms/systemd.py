@@ -259,6 +259,7 @@ def _define_services(
     keys, options = bundle_file_set(cluster, cluster.helper), map(quote_yaml, settings.helper_options)
     name = f"{settings.prefix}-helper"
     lines = [*_render_start(settings, " ".join([program, "helper --key %d/helper.pem", *options]), keys), *endpoints]
+    lines.append("Environment=SWOOSH_HELPER_STARTED_BY=apply")
     for file in (file for file in keys.files if file.startswith(".")):  # these are in its home only while it runs
         lines += [
             f'ExecStartPre=+install -o {name} -g {name} -m 600 "{settings.locate_bundle(keys)}/{file}" %S/{name}/',

@@ -19,9 +19,10 @@ export function statusLine({ condition, waiting_for: waits }) {
 }
 
 /** What is awaited and from whom, and when its window opens. */
-export function awaitedText({ what, who, opens_in_ms: opensInMs }) {
+export function awaitedText({ what, who, on_runner: onRunner, opens_in_ms: opensInMs }) {
   const window = opensInMs && `its window opens in ${duration(opensInMs + 999)}`;
-  return `${what} (${[who !== "clock" && `from: ${who}`, window].filter(Boolean).join("; ")})`;
+  const party = onRunner ? "runner" : who;
+  return `${what} (${[who !== "clock" && `from: ${party}`, window].filter(Boolean).join("; ")})`;
 }
 
 /** A list item with the commands that may help. */

@@ -20,9 +20,11 @@ from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WhooshSettings, was_council_formed_by_whoosh
 from swoosh import limits
 from swoosh.errors import Malformed
+from swoosh.hlc import HLC
 from swoosh.state import Project, ProjectRegions, as_project
 
 BRIEF_TITLE_KEYWORD = "design brief"
+_CLOCK_SKEW_MS = 60_000
 
 
 def is_design_brief(event: IssueEvent) -> bool:
@@ -49,6 +51,12 @@ async def create_project_from_brief(request: web.Request, call: WhooshRequest, e
     if imported := await _find_imported_project(request, event, wanted.brief):
         return responses.build_ignored_response(f"the project of this issue was imported from WHOOSH as {imported}")
 
+    if not node.machine.has_project(project_id) and (earlier := await _find_project_without_id(request, call, event)):
+        return responses.build_ignored_response(
+            f"this issue got the project {earlier} under an earlier name of its repository; if that project is for "
+            "another repository, open a new issue with the label"
+        )
+
     def build_intent(project: Project) -> adapter.TransitionIntent:
         intent = projects.build_new_project_intent(project, wanted)
         if event.identity and repositories.can_record_repository(node):
@@ -74,6 +82,37 @@ async def _choose_project_id(request: web.Request, event: IssueEvent) -> str:
     if repositories.has_taken_name(node, event, usual):
         return lenient.derive_issue_project_id(_get_repository_full_name(event), event.number, event.identity.id)
     return usual
+
+
+async def _find_project_without_id(request: web.Request, call: WhooshRequest, event: IssueEvent) -> str | None:
+    """Find the issue's project, if its repository was renamed before the project had recorded the repository's id.
+
+    Nodes cannot ask the forge. So they go by the host and the issue's number, age and title. If the event itself may
+    have made the issue a brief, its text must be the same too.
+    """
+    action = lenient.get_first_text_field(call.document, "action")
+    if action == "opened" or event.identity is None:
+        return None
+    machine, index = request.app[NODE_APP_KEY].machine, await reading.refresh_project_index(request)
+    renamed = lenient.get_object_field(lenient.get_object_field(call.document, "changes"), "title")
+    title = lenient.get_first_text_field(renamed, "from") or lenient.get_first_text_field(event.issue, "title")
+    text = lenient.get_first_text_field(event.issue, "body", max_chars=limits.BRIEF_CHARS_MAX)
+    host = normalize_repository_address(event.identity.address).partition("/")[0]
+    for name in index.ids:
+        entry = index.get_entry(name)
+        if entry.identity or not is_made_for_issue(name, entry, event) or not (project := machine.read_outline(name)):
+            continue
+        meta = as_project(project.regions).meta
+        first_title, _, first_text = meta.brief.partition("\n\n")
+        if (
+            normalize_repository_address(meta.repository).partition("/")[0] == host
+            and first_title == title
+            and (first_text == text or not action.startswith("label"))
+            and lenient.parse_time_field_ms(event.issue, "created_at")
+            <= HLC.parse(meta.created_hlc).ms + _CLOCK_SKEW_MS
+        ):
+            return name
+    return None
 
 
 async def _find_imported_project(request: web.Request, event: IssueEvent, brief: str) -> str | None:

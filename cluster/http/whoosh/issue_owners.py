@@ -39,7 +39,9 @@ async def find_issue_owner(request: web.Request, event: IssueEvent) -> IssueOwne
     """Return the open project that has the issue, or else the one whose next poll makes it a brief."""
     machine, index = request.app[NODE_APP_KEY].machine, await reading.refresh_project_index(request)
     where, next_owner = issues.list_repository_urls({"repository": event.repository}), None
-    for name in index.find_by_repository(where, event.identity):
+    for name in index.find_by_repository(where, event.identity) or index.find_reported_by_runners(
+        where, event.identity
+    ):
         entry, outline = index.get_entry(name), machine.read_outline(name)
         if entry.is_closed or outline is None or not event.number:
             continue

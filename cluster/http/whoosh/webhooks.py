@@ -46,7 +46,7 @@ from cluster.http.access import read_and_verify_webhook
 from cluster.http.authorisation import requires
 from cluster.http.fatal_errors import exit_if_error_is_fatal
 from cluster.http.request import NODE_APP_KEY, check_media_type, get_request_context, get_request_deadline
-from cluster.http.whoosh import adapter, briefs, ingest, issues, repositories
+from cluster.http.whoosh import adapter, briefs, ingest, issues, reading, repositories
 from cluster.http.whoosh.adapter import TransitionIntent, WhooshRequest
 from cluster.http.whoosh.ingest import GITEA_TASK_LABEL
 from cluster.http.whoosh.issue_owners import find_issue_owner
@@ -168,6 +168,13 @@ async def _sync_board_with_issue(request: web.Request, call: WhooshRequest, even
     if missing is not None:
         return responses.build_outcome_response(missing)
     where, named = issues.list_repository_urls(_build_ingest_request_body(event)), request.query.get("project", "")
+    index = await reading.refresh_project_index(request)
+    reported = index.find_reported_by_runners(where, event.identity)
+    if reported and not named and not index.find_by_repository(where, event.identity):
+        return responses.build_ignored_response(
+            f"the runners of {reported[0]} report that their repository has moved here. With --forge, they find its "
+            "issues by themselves; otherwise add ?project= and the project's name to the webhook's URL"
+        )
     owner = await find_issue_owner(request, event)
     project_id = lenient.derive_project_id(named) if named else owner.project if owner else None
     if owner and (owner.is_brief or (owner.is_polled and owner.project != project_id)):

@@ -3,13 +3,14 @@
 import json
 
 import pytest
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from cluster.agents.councils.briefs import add_issue_brief, complete_checklist
 from cluster.agents.councils.policy.briefs import list_brief_work
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.plans.brief_plans import parse_brief_plan_file
 from cluster.agents.policy.plans.goals import has_pending_plan, may_accept_plan_unseen
+from cluster.agents.policy.plans.new_projects import list_planned_files
 from cluster.agents.policy.plans.proposals import InvalidAgentFile, get_proposed_task_fields
 from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.status.briefs import list_brief_statuses
@@ -75,6 +76,21 @@ async def test_each_checklist_has_its_own_tasks_and_an_ordinary_issue_belongs_to
     for name, brief, words in (first, "brief-1", ["Rivers"]), (second, "brief-2", ["Coasts"]), ("issue-3", None, []):
         assert find_task_brief(name, team.tasks) == brief
         assert [each for each in ("Rivers", "Coasts") if each in team.prompt(name)] == words
+
+
+async def test_an_edited_checklist_without_a_new_item_is_no_new_brief(team):
+    await team.opens(1, f"Rivres{LIST}")
+    with pytest.raises(ValueError, match="add an item"):
+        await team.opens(1, f"Rivers{LIST}")
+
+
+async def test_only_the_files_of_an_accepted_plan_allow_further_commands(team):
+    (item,) = await team.opens(1, "Rivers\n\n- [ ] Draw {files=package.json}")
+    await team.opens(2)
+    team.plans(2, files=["go.mod"])
+    (planned,) = team.judges(2)
+    follow_up = replace(team.tasks[planned], added_by="bob", files=("Cargo.toml",))
+    assert team.tasks[item].files and list_planned_files({**team.tasks, "more": follow_up}) == ("go.mod",)
 
 
 async def test_a_checklist_is_added_once_despite_a_kill_and_a_second_runner(team):

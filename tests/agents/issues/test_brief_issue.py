@@ -19,7 +19,7 @@ def site(request):
 def test_one_comment_follows_the_brief_to_its_end_and_later_text_is_a_new_brief(site):
     site.open()
     site.follow(helpers=2)
-    assert not site.goal.outside and "- lead: alice" in site.status() and "being planned" in site.status()
+    assert not site.goal.outside and "- lead: alice" in site.status() and "SWOOSH: In planning." in site.status()
     assert "no tasks\n\n- It is fast" in site.status()
     site.plan()
     site.wait(20)

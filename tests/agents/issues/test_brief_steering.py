@@ -101,6 +101,17 @@ def test_only_an_unedited_comment_of_another_current_member_accepts(planned):
     assert not planned.write("/swoosh accept") and planned.goal.state == "ACCEPTED"
 
 
+def test_a_plan_from_an_earlier_board_does_not_stand_in_for_the_current_one(planned):
+    with BriefSite() as later:
+        later.open()
+        later.forge.comment("ada", 1, planned.comments("plan")[0])
+        later.wait(60)
+        later.follow()
+        later.plan("b")
+        assert "before the current plan was shown" in later.write("/swoosh accept")
+        assert "Do b" in later.comments("plan")[1] and later.goal.state == "DONE"
+
+
 def test_an_acceptance_does_not_count_for_a_later_plan_or_text(planned):
     planned.kill()
     planned.does("op", "TASK_JUDGED", None, task="brief-1", commit="plan:1", verdict="reject", reason="No")
@@ -198,6 +209,9 @@ def test_a_runners_report_reaches_the_issue_and_its_account_accepts_nothing(plan
     planned.does("op", "RUNNER_REPORTED", None, lease_ms=120_000, active=True, problems=[problem], forge_user="grace")
     assert "this account's token" in planned.write("/swoosh accept")
     planned.wait(70)
+    for problems in [], [problem]:  # it restarts
+        planned.does("op", "RUNNER_REPORTED", None, lease_ms=120_000, active=True, problems=problems)
+    planned.wait(100)
     (comment,) = planned.comments("obstacle")
     assert install in comment and problem["command"] in comment
 
@@ -272,6 +286,17 @@ def test_an_unusable_brief_starts_once_it_is_corrected(site, text, reason):
     assert not site.tasks and reason in site.status() and "no brief yet" in site.write("/swoosh accept")
     site.edit(TEXT)
     assert site.goal.state == "OPEN" and reason not in site.status()
+
+
+@slow
+def test_a_refused_brief_is_taken_once_the_cause_is_gone(site):
+    site.signer = "alice"
+    site.open()
+    site.follow()
+    assert not site.tasks and "does not follow" in site.status()
+    site.signer = "op"
+    site.wait(700)
+    assert "SWOOSH: In planning." in site.status()
 
 
 def test_without_a_council_the_issue_says_how_to_get_one():

@@ -180,6 +180,18 @@ def test_an_agent_does_not_work_long_on_a_deleted_issue(followed):
     assert followed.task().state == "DROPPED"
 
 
+def test_the_commands_of_briefs_answer_a_task_or_get_a_reply(followed):
+    followed.ask("Which?")
+    followed.wait(15)
+    followed.forge.comment("ada", 1, "/swoosh answer CSV")
+    followed.wait(15)
+    assert followed.task().answers[0].answer == "CSV"
+    followed.does("op", "TASK_DROPPED", reason="No")
+    followed.forge.comment("ada", 1, "/swoosh change Use XML instead")
+    followed.wait(15)
+    assert "`/swoosh retry`" in followed.comments("reply")[0]
+
+
 def test_what_a_person_decides_on_the_board_stands(followed):
     followed.forge.close("ada", 1)
     followed.wait(10)
@@ -591,14 +603,13 @@ def test_the_runners_of_two_projects_never_take_the_same_issue(site, account):
         return await send(request)
 
     site.forge.send, other = slowly, copy(site)
-    other.solo, other.listeners, other.project = site.solo.fork(), [], "renamed"
+    other.solo, other.listeners, other.created = site.solo.fork(), [], "later, under the same name"
     site.labelled()
     for each, user in (site, "ada"), (other, account):
         each.queue = MergeQueue(runners=Runners())
         each.start(user)
     site.wait()
-    (owner,) = (each for each in (site, other) if each.tasks)
-    assert f"Project `{owner.project}` · Task" in site.status()
+    assert len(site.tasks) + len(other.tasks) == 1 and "waits for an agent" in site.status()
     assert len(site.comments("taken")) == 1
 
 

@@ -10,6 +10,7 @@ import pytest
 from chaos.workload.steer import drive
 from cluster.agents.credentials import FORGE_CREDENTIALS
 from cluster.agents.local import runner_lease
+from cluster.agents.local.helper_remedies import PLAIN_REMEDY
 from cluster.agents.local.runner_health import RunnerChecker
 from cluster.agents.policy.views.source import AgentActivity, LocalAgent
 from cluster.runtime.randomness import SystemEntropy
@@ -140,7 +141,7 @@ async def test_the_helpers_problem_is_recorded_once_and_cleared_after_its_restar
     async with sdk(world, "pam") as client:
         board = Board(client, "default")
         for _ in range(2):
-            await HelperProblemReporter(board, world).report("merging", f"the token {TOKEN} is refused")
+            await HelperProblemReporter(board, world, PLAIN_REMEDY).report("merging", f"the token {TOKEN} is refused")
         assert len(world.sent) == 1 and "the token is refused" in causes(world)[0][0]
-        watching = HelperProblemReporter(board, world).watch_running_service("merging", list)
+        watching = HelperProblemReporter(board, world, PLAIN_REMEDY).watch_running_service("merging", list)
         await run_until_first_ends(watching, wait_until_cleared())

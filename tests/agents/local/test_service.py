@@ -70,6 +70,7 @@ async def test_the_terminals_variables_reach_the_service_but_not_its_unit(home, 
     assert settings.options == ("--agent", "claude") and "SSH_TTY" not in settings.variables
     assert {"secret", "ntfys://secret", os.environ["PATH"]} <= {*settings.variables.values()}
     assert (home.folder / "service.json").stat().st_mode & 0o077 == 0
+    assert service.format_restart_command(home) == f"systemctl --user restart {unit.name}"
     assert await remove_service(home) and not unit.exists() and not await remove_service(home)
 
 

@@ -46,3 +46,10 @@ def test_a_long_stack_trace_leaves_room_for_its_error():
 def test_a_short_reason_leaves_out_the_diff_in_the_summary_of_pytest():
     failed = "FAILED test_slug.py::test_dash - assert 'a+b' == 'a-b'"
     assert to_short_reason(f"{failed}\n  - a-b\n  ?  ^\n  + a+b\n  ?  ^\n1 failed") == f"{failed} 1 failed"
+
+
+def test_a_short_reason_keeps_the_names_of_the_failing_tests():
+    names = ", ".join(f"tests.test_ledger.TestRates::test_rounds_to_{n}_digits[f(x)]" for n in range(3))
+    first = f"the work fails the check ({names} and 8 more)."
+    short = to_short_reason(f"{first} {'Some output. ' * 80}\n11 failed")
+    assert short.startswith(first) and short.endswith("11 failed") and len(short) < 400

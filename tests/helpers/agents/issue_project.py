@@ -43,11 +43,11 @@ class Site(SystemClock):
         unanswered: how many of the helpers' next steps take effect without an answer.
     """
 
-    signer, first_text = "pam", ""
+    signer, first_text, created = "pam", "", "2026-01-05T12:00:00.000+00:00#0"
 
     def __init__(self, server=GitHubServer, solo=None):
         self.loop, self.solo = VirtualLoop(), solo or _project().fork()
-        self._start_ms, self.project, self.queue = self.solo.now_ms, self.solo.project, MergeQueue()
+        self._start_ms, self.queue = self.solo.now_ms, MergeQueue()
         self.forge = server(self)
         self.forge.step_ms = 0
         self.said, self.sent, self.running, self.listeners = [], [], [], []
@@ -166,13 +166,13 @@ class HelperBoard(Board):
     """A helper's board. Other helpers run while a step is on its way, and while its answer is."""
 
     def __init__(self, site):
-        super().__init__(SimpleNamespace(state=self._state), site.project)
+        super().__init__(SimpleNamespace(state=self._state), site.solo.project)
         self._site, self._read = site, (None, None)
 
     async def _state(self, project, projection):
-        return SimpleNamespace(
-            projection={"Meta": {"Repository": self._site.repository, "Brief": self._site.first_text}}
-        )
+        site = self._site
+        meta = {"Repository": site.repository, "Brief": site.first_text, "CreatedHLC": site.created}
+        return SimpleNamespace(projection={"Meta": meta})
 
     async def snapshot(self):
         board = self._site.solo.regions().tasks

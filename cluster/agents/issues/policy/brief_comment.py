@@ -196,11 +196,11 @@ def _get_verdict_marker(facts: IssueFacts, goal: BoardTask) -> str | None:
     brief = briefs.get_brief(goal)
     if brief.verification:
         verifier = facts.work.get(brief.verification_task or "")
-        runs = [each.number for each in (verifier and verifier.attempts) or () if each.outcome == "submitted"]
-        return f"verdict {goal.number}.{runs[-1]}" if runs else None
+        runs = [each for each in (verifier and verifier.attempts) or () if each.outcome == "submitted"]
+        return f"verdict {goal.number}.{runs[-1].number} at {runs[-1].started_ms}" if runs else None
     has_ended = goal.state == TaskState.ACCEPTED and all(each.is_finished for each in facts.work.values())
     is_whole = facts.is_checklist_complete or not brief.is_checklist
-    return f"verdict {goal.number} on {brief.revision}" if has_ended and is_whole else None
+    return f"verdict {goal.number} on {brief.revision} at {goal.since_ms}" if has_ended and is_whole else None
 
 
 def _format_verdict(facts: IssueFacts, goal: BoardTask) -> Iterator[str]:

@@ -39,14 +39,19 @@ CommentReaction = SteerTask | JudgeBrief | IneffectiveComment
 
 
 def get_plan_marker(goal: BoardTask) -> str | None:
-    """Return the marker of the comment for the plan that awaits its acceptance, or None if none does."""
-    return f"plan {goal.number}.{briefs.get_brief(goal).revision}.{goal.claims}" if has_pending_plan(goal) else None
+    """Return the marker of the comment for the plan that awaits its acceptance, or None if none does.
+
+    Markers include a time, since the issue may have comments from another board, or from before a restore.
+    """
+    if not has_pending_plan(goal):
+        return None
+    return f"plan {goal.number}.{briefs.get_brief(goal).revision}.{goal.claims} at {goal.since_ms}"
 
 
 def get_question_marker(task: BoardTask) -> str | None:
     """Return the marker of the comment for the open question of one of a brief's tasks, or None if it has none."""
     marker = decision.get_question_marker(task)
-    return marker and f"{marker} of {task.number}"
+    return marker and f"{marker} of {task.number} at {task.since_ms}"
 
 
 def list_own_accounts(view: IssueView, facts: IssueFacts) -> list[str]:

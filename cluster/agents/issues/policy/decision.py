@@ -13,7 +13,7 @@ from difflib import get_close_matches
 from cluster.agents.forges.policy.comments import parse_comment_command, parse_comment_marker
 from cluster.agents.forges.policy.handled_events import build_undated_event_entry
 from cluster.agents.forges.policy.items import ForgeComment, ForgeEvent, ForgeEventKind
-from cluster.agents.issues.policy.commands import IssueCommand, parse_issue_command
+from cluster.agents.issues.policy.commands import CommandVerb, IssueCommand, parse_issue_command
 from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,
     REOPENED,
@@ -278,7 +278,12 @@ def list_ineffective_commands(view: IssueView, task: BoardTask) -> Iterator[Inef
             if near and (not near.text if isinstance(near, IssueCommand) else len(comment.text.split()) <= 3):
                 yield IneffectiveComment(comment, "Begin the comment with `/swoosh retry`, without quotation or code.")
         elif not command.is_retry:
-            if not command.text or get_close_matches(command.text.lower(), ("retry", "accept"), cutoff=0.75):
+            is_for_brief = task.is_finished and isinstance(parse_issue_command(comment.text), IssueCommand)
+            if (
+                is_for_brief
+                or not command.text
+                or get_close_matches(command.text.lower(), ("retry", "accept"), cutoff=0.75)
+            ):
                 yield IneffectiveComment(comment, "This issue is a task, whose only command is `/swoosh retry`.")
         elif task.is_finished and not view.issue.is_open:
             yield IneffectiveComment(comment, "This issue is closed. Reopen it to have an agent work on it again.")
@@ -318,7 +323,9 @@ def _extract_comment_text(comment: ForgeComment) -> str:
 
     Remove its command and any secrets, and truncate it if it is too long.
     """
-    command = parse_comment_command(comment)
+    named = parse_issue_command(comment.text)
+    answer = named if isinstance(named, IssueCommand) and named.verb is CommandVerb.ANSWER else None
+    command = answer or parse_comment_command(comment)
     whole = sanitize_text(command.text if command else comment.text).strip()
     return (
         whole

@@ -60,12 +60,12 @@ def list_due_writes(facts: IssueFacts) -> Iterator[IssueWrite]:
         return
     if owner := _find_other_owner(facts):
         paragraphs = (
-            f"**SWOOSH: this issue stays with the project `{owner}`, which took it first.**",
+            f"**SWOOSH: this issue stays with the project {owner}, which took it first.**",
             "If that project is no longer served, delete its status comments. Then take the label "
             f"{writes.escape_as_one_line(view.label)} off, and put it on again.",
         )
         yield from writes.post_once(view, "taken", paragraphs) if view.issue.is_open and view.has_task_label else ()
-        late = (each for each in view.status_comments if parse_status_project(each) == facts.project.name)
+        late = (each for each in view.status_comments if parse_status_project(each) == facts.project.unique_name)
         yield from (writes.DeleteDuplicateComment(each) for each in late if each.by == view.user)
     elif must_reserve_issue(facts):
         yield from writes.update_status(view, ("**SWOOSH takes this issue.**", status_comment.format_footer(facts)))
@@ -85,4 +85,4 @@ def _has_removed_brief(facts: IssueFacts) -> bool:
 
 def _find_other_owner(facts: IssueFacts) -> str | None:
     owner = facts.view.owner if facts.view and not facts.task else None
-    return None if owner == facts.project.name else owner
+    return None if owner == facts.project.unique_name else owner

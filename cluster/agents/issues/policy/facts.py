@@ -11,6 +11,7 @@ from cluster.agents.issues.policy.issue_view import IssueView
 from cluster.agents.issues.policy.steps import IssueStep
 from cluster.agents.policy.views.needs import NeedForPerson
 from swoosh.client.tasks import BoardSnapshot
+from swoosh.hashing import compute_hex_digest
 from swoosh.state import BoardTask
 
 
@@ -37,10 +38,16 @@ class ProjectFacts:
     name: str
     may_judge: bool
     first_text: str | None = None
+    created_hlc: str = ""
     has_runners: bool = False
     runner_accounts: frozenset[str] = frozenset()
     obstacles: Sequence[NeedForPerson] = ()
     recent_obstacles: frozenset[str] | None = None
+
+    @property
+    def unique_name(self) -> str:
+        """This is its name in Markdown, with a hash that tells it from a project of that name in another cluster."""
+        return f"`{self.name}` ({compute_hex_digest('project', self.created_hlc.encode())[:6]})"
 
     @property
     def page_advice(self) -> str:

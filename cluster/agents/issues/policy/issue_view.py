@@ -24,11 +24,11 @@ from swoosh.state import BoardTask
 
 STATUS = "status"
 """Is the hidden marker that identifies SWOOSH's status comment on an issue."""
-_OWNER_PATTERN = re.compile(r"^<sub>Project `([\w.-]+)`", re.MULTILINE)
+_OWNER_PATTERN = re.compile(r"^<sub>Project (`[\w.-]+`(?: \(\w+\))?)", re.MULTILINE)
 
 
 def parse_status_project(comment: ForgeComment) -> str | None:
-    """Return the project that the footer of a status comment names, if it has one."""
+    """Return the ``ProjectFacts.unique_name`` in the footer of a status comment, if it has one."""
     found = _OWNER_PATTERN.search(comment.text)
     return found[1] if found else None
 

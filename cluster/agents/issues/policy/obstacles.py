@@ -58,7 +58,10 @@ class ObstacleHistory:
 
 def _derive_topic(need: NeedForPerson) -> str:
     """Name the cause of a need. The keys of a project's needs would not do, since many of them change each day."""
-    cause = f"{need.kind} {need.label}" if need.subject and need.kind != _RUNNER_NEED else need.key
+    if need.kind == _RUNNER_NEED:
+        cause = need.key.rpartition(":")[0]  # without its time, which begins anew when the runner restarts
+    else:
+        cause = f"{need.kind} {need.label}" if need.subject else need.key
     return compute_hex_digest("obstacle", cause.encode())[:12]
 
 

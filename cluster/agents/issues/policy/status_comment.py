@@ -116,7 +116,7 @@ def _format_status_paragraphs(
 
 def format_footer(facts: IssueFacts, *notes: str | None) -> str:
     """Format the last line of a status comment, from which other projects read that the issue is taken."""
-    parts = (f"Project `{facts.project.name}`", *notes, "this comment is kept up to date")
+    parts = (f"Project {facts.project.unique_name}", *notes, "this comment is kept up to date")
     return f"<sub>{' · '.join(filter(None, parts))}</sub>"
 
 

@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from cluster.agents.policy.notices import NOTICE_GRACE_PERIOD_MS, NoticeHeading, UserNotice
 from cluster.agents.policy.text import format_path_list, to_one_line
-from swoosh.obstacles import HELPER_FAILED_CODE
+from swoosh.obstacles import HELPER_FAILED_CODE, get_warning_command
 from swoosh.state import MergeWarning
 
 
@@ -155,9 +155,9 @@ Their warnings record the time of the event in ``since_ms``, and are never clear
 def convert_warning_to_notice(warning: MergeWarning) -> UserNotice:
     """Convert a merger's warning to the notice that the views show."""
     text, about = ". ".join(filter(None, (warning.text, warning.advice))), warning.commit or str(warning.since_ms)
-    return UserNotice(
-        warning.code, text, about, warning.task or None, warning.detail or None, since_ms=warning.since_ms
-    )
+    command = get_warning_command(warning)
+    detail = None if command else warning.detail or None
+    return UserNotice(warning.code, text, about, warning.task or None, detail, command, warning.since_ms)
 
 
 def format_full_warning(warning: MergeWarning) -> str:

@@ -47,6 +47,14 @@ def _choose_marker_file(ecosystem: Ecosystem) -> str:
 
 
 def list_planned_files(tasks: Mapping[str, BoardTask]) -> tuple[str, ...]:
-    """List the files that accepted plans for goals expect, except the plans for an outsider's text."""
-    planned = (each for each in tasks.values() if each.part_of and not each.outside and each.state != TaskState.DROPPED)
+    """List the files that accepted plans for goals expect, except the plans for an outsider's text.
+
+    Agents' follow-ups and the items of a checklist are parts of a brief too, but nobody has accepted them.
+    """
+    planned = (
+        each
+        for each in tasks.values()
+        if each.part_of and not (each.outside or each.added_by) and each.state != TaskState.DROPPED
+        if not ((goal := tasks.get(each.part_of)) and goal.is_checklist_brief)
+    )
     return tuple(dict.fromkeys(file for each in planned for file in each.files or ()))

@@ -38,6 +38,16 @@ class BriefStage(StrEnum):
     ENDED = "ended"
 
 
+_HEADLINE_BY_STAGE = {
+    BriefStage.PLANNING: "In planning",
+    BriefStage.NEEDS_PERSON: "Needs you",
+    BriefStage.WORKING: "In progress",
+    BriefStage.VERIFYING: "Not verified yet",
+    BriefStage.ENDED: "Not verified",
+}
+"""Gives the headline of a brief that has no verdict."""
+
+
 class CriterionStatus(msgspec.Struct, frozen=True):
     """Describes a criterion with its tasks, and with its latest verdict and evidence if it was verified.
 
@@ -141,10 +151,7 @@ def derive_brief_status(name: str, board: BoardSnapshot) -> BriefStatus:
         if result := results.get(each.id):
             status = status.with_result(result)
         criteria.append(status)
-    headline, missed = (
-        "Not verified" + " yet" * (stage is not BriefStage.ENDED),
-        verification.missed if verification else (),
-    )
+    headline, missed = _HEADLINE_BY_STAGE[stage], verification.missed if verification else ()
     criteria += [
         CriterionStatus(each.id, each.text, each.quote, (), CriterionVerdict.UNMET, _MISSED) for each in missed
     ]
@@ -228,7 +235,7 @@ def _describe_stage(stage: BriefStage, goal: BoardTask, board: BoardSnapshot) ->
         case BriefStage.PLANNING if brief.is_accepted:
             yield "What is unmet is planned again."
         case BriefStage.PLANNING:
-            yield f"Revision {brief.revision} is being planned." if brief.revision > 1 else "It is being planned."
+            yield f"Revision {brief.revision} is being planned." if brief.revision > 1 else "A plan comes next."
         case BriefStage.NEEDS_PERSON:
             yield "Its plan waits for you to accept it." if goal.state == TaskState.DONE else "It waits for you."
         case BriefStage.WORKING:

@@ -32,12 +32,6 @@ def with_current_issue_url(task: BoardTask, rules: TaskRules) -> BoardTask:
     return replace(task, source=known.address + task.source[url.end("repository") :])
 
 
-def find_brief_from_issue(tasks: Mapping[str, BoardTask]) -> str | None:
-    """Return the id of the newest brief that came from an issue. Its project was made for that one issue."""
-    names = (name for name, task in tasks.items() if task.source and task.brief and not task.removed)
-    return max(names, key=lambda name: tasks[name].number, default=None)
-
-
 def map_issues_to_briefs(tasks: Mapping[str, BoardTask]) -> dict[int, str]:
     """Map the number of each issue that a brief came from to the id of its newest brief."""
     goals = sorted((task.number, name) for name, task in tasks.items() if task.source and task.brief)

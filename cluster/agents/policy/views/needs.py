@@ -790,7 +790,7 @@ def _find_runner_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     for each in (*list_runner_obstacles(queue, now_ms), *list_standby_problems(queue, now_ms)):
         yield _build_need(
             NeedKind("runner", "Runner", tone=ColourTone.DANGER),
-            _compute_short_hash(each.key),
+            f"{_compute_short_hash(each.key)}:{each.since_ms}",
             each.title,
             each.text,
             subject="runner",

@@ -34,6 +34,7 @@ spec:
           env:
             - {name: SWOOSH_ENDPOINTS, value: {{ quote .Values.cluster.serviceUrl }}}
             - {name: SWOOSH_CLUSTER_ID, value: {{ quote .Values.cluster.id }}}
+            - {name: SWOOSH_HELPER_STARTED_BY, value: apply}
             - {name: HOME, value: /app/data}
             {{- include "swoosh.items" .Values.helper.extraEnv | nindent 12 }}
           volumeMounts:

@@ -1,0 +1,34 @@
+"""The helper's problems come with a command for the way in which it was started."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from cluster.agents.local.helper_remedies import STARTED_BY_VARIABLE, choose_restart_remedy
+from cluster.agents.policy.merging.problems import convert_warning_to_notice
+from swoosh.obstacles import list_obstacles
+from swoosh.state import MergeQueue, MergeWarning
+
+
+@pytest.mark.parametrize(
+    ("file", "program"),
+    [
+        ("apply/helper.sh", "./apply"),
+        ("helm/swoosh/templates/helper.yaml", "./apply"),
+        ("systemd/swoosh-helper.service", "sudo systemctl"),
+        ("compose/compose.yaml", "docker compose"),
+        ("swarm/helper.yaml", "docker service"),
+    ],
+)
+def test_all_views_show_the_command_of_the_deployment(file, program, monkeypatch):
+    text = (Path(__file__).parents[3] / "deploy" / file).read_text()
+    monkeypatch.setenv(*re.search(rf"({STARTED_BY_VARIABLE})(?:=|: |, value: )(\w+)", text).groups())
+    warning = choose_restart_remedy(["helper"]).add_to(MergeWarning("repository_error", "No"))
+    (obstacle,), notice = list_obstacles(MergeQueue(warnings=(warning,)), 60_000), convert_warning_to_notice(warning)
+    assert obstacle.command.startswith(program) and (notice.command, notice.detail) == (obstacle.command, None)
+
+
+@pytest.mark.parametrize("word", ["--env=DB=secret", "--teardown", "--endpoint=https://ada:secret@swoosh.example"])
+def test_a_command_line_that_may_have_a_password_is_not_shown(word):
+    assert choose_restart_remedy(["helper", word]).command is None
