@@ -86,7 +86,7 @@ class Drawn:
     navigated_at: float
 
 
-class Site:
+class PageBenchmark:
     """A project with its `swoosh up`, and a browser to look at its page. ``board`` signs as an agent."""
 
     def __init__(self, project: Project, home: RepositoryHome, board: Board, browser: Browser) -> None:
@@ -191,11 +191,11 @@ def _write_transcript(output: Path, size: int) -> None:
 
 
 @asynccontextmanager
-async def _site(folder: Path, size: Size, rounds: int, browser: Browser) -> AsyncIterator[Site]:
+async def _site(folder: Path, size: Size, rounds: int, browser: Browser) -> AsyncIterator[PageBenchmark]:
     with Project(folder) as project:
         project.up("", 1)
         async with project.board(AUTHOR) as board:
-            site = Site(project, await find_repository_home(project.top), board, browser)
+            site = PageBenchmark(project, await find_repository_home(project.top), board, browser)
             await site.fill(size, rounds)
             yield site
 
@@ -208,7 +208,7 @@ _FIRST_SCREENS = (
 )
 
 
-async def _measure(large: Site, tiny: Site, rounds: int, teller: ProgressPrinter) -> list[Row]:
+async def _measure(large: PageBenchmark, tiny: PageBenchmark, rounds: int, teller: ProgressPrinter) -> list[Row]:
     rows = []
     for what, route, selector, pattern in _FIRST_SCREENS:
         teller.print_progress(what)
@@ -217,7 +217,10 @@ async def _measure(large: Site, tiny: Site, rounds: int, teller: ProgressPrinter
             for site, seconds in ((tiny, row.tiny), (large, row.large)):
                 seconds.append(await site.first_screen(route.format(number), selector, pattern))
         rows.append(row)
-    for what, measure in (("a step", Site.steps), ("a line that an agent prints", Site.printed_lines)):
+    for what, measure in (
+        ("a step", PageBenchmark.steps),
+        ("a line that an agent prints", PageBenchmark.printed_lines),
+    ):
         teller.print_progress(what)
         count = rounds * CHANGES_PER_ROUND
         rows.append(

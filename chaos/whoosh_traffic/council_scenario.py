@@ -20,7 +20,7 @@ import msgspec
 from chaos.whoosh_traffic import checks, council_checks
 from chaos.whoosh_traffic.checks import Document, Violation
 from chaos.whoosh_traffic.council_callers import CYCLES, Agents, Owner
-from chaos.whoosh_traffic.site import Site, Stalled, running_site, until_reached
+from chaos.whoosh_traffic.site import Stalled, TrafficTarget, running_site, until_reached
 from chaos.whoosh_traffic.tide import PARTS, Part, Tide, logged_ms, steps_outside_windows
 from cluster.chaos.programs import LOOPBACK, SWOOSH_COMMAND, BackgroundProgram, find_free_port, run_swoosh_checked
 from cluster.chaos.result import RunVerdict
@@ -131,7 +131,7 @@ async def conduct(size: Size, seed: int, directory: Path) -> Result:
     )
 
 
-async def _work(site: Site, size: Size, owners: Sequence[Owner], agents: Agents) -> list[Violation]:
+async def _work(site: TrafficTarget, size: Size, owners: Sequence[Owner], agents: Agents) -> list[Violation]:
     """Let the callers work until every council has submitted twice, or until they stall."""
     results, patience = size.councils * CYCLES * size.tasks, STALLED_PERIODS * size.period_seconds + STALLED_SECONDS
 

@@ -19,7 +19,7 @@ from chaos.whoosh_traffic import checks
 from chaos.whoosh_traffic.callers import Agents, Forge
 from chaos.whoosh_traffic.checks import Violation
 from chaos.whoosh_traffic.issues import Issue
-from chaos.whoosh_traffic.site import Site, Stalled, running_site, until_reached
+from chaos.whoosh_traffic.site import Stalled, TrafficTarget, running_site, until_reached
 from cluster.chaos.result import RunVerdict
 
 BURST_MAX = 100
@@ -101,7 +101,7 @@ async def conduct(size: Size, seed: int, directory: Path) -> Result:
 class Traffic:
     """The course of one run. Bursts, kills and measurements follow the number of completed issues, not the time."""
 
-    def __init__(self, size: Size, site: Site, forge: Forge, agents: Agents) -> None:
+    def __init__(self, size: Size, site: TrafficTarget, forge: Forge, agents: Agents) -> None:
         self._size, self._site, self._forge, self._agents = size, site, forge, agents
         self._between_kills = size.issues // (size.kills + 1)
         self.projects = [f"atlas-{number}" for number in range(size.projects)]

@@ -31,7 +31,7 @@ class Stalled(Exception):
 
 
 @dataclass(frozen=True)
-class Site:
+class TrafficTarget:
     """A running cluster, the address and a client of its load balancer, and its callers' secrets."""
 
     cluster: LiveCluster
@@ -79,7 +79,7 @@ class Site:
 
 
 @asynccontextmanager
-async def running_site(directory: Path, *options: str, whoosh: str = "") -> AsyncIterator[Site]:
+async def running_site(directory: Path, *options: str, whoosh: str = "") -> AsyncIterator[TrafficTarget]:
     """Make and start a cluster with these options of ``swoosh init``, and further lines for its section ``[whoosh]``.
 
     Raises:
@@ -96,7 +96,7 @@ async def running_site(directory: Path, *options: str, whoosh: str = "") -> Asyn
         await cluster.wait_until_ready()
         balancer.start()
         async with aiohttp.ClientSession(balancer.url, connector=aiohttp.TCPConnector(limit=0)) as session:
-            yield Site(cluster, balancer.url, Api(session), service_token, agent_token, webhook_secret)
+            yield TrafficTarget(cluster, balancer.url, Api(session), service_token, agent_token, webhook_secret)
 
 
 async def until_reached(goal: int, count: Callable[[], int], stalled_seconds: float) -> None:

@@ -20,7 +20,7 @@ from cluster.runtime.clock import ManualClock
 from swoosh.client import Key, Policy, Unavailable
 from tests.helpers.common.gits import Repository
 from tests.helpers.node.terminal import listening, typed
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
 ELSEWHERE = ClusterMembershipFile(("http://127.0.0.1:9",), "atlas")
 
@@ -158,7 +158,7 @@ async def test_a_port_that_other_machines_know_is_left_only_on_request(home, tak
 
 
 async def test_a_client_reaches_only_nodes_that_run_in_this_folder_and_follows_their_address(home):
-    async with listening(Desk()) as url:
+    async with listening(UnreplicatedNode()) as url:
         home.store_cluster_membership(ELSEWHERE, key := Key.generate())
         home.nodes_folder.mkdir()
         async with (
@@ -206,11 +206,11 @@ async def test_a_joined_clone_that_is_moved_keeps_its_plans_and_is_no_copy_of_an
 
 @pytest.mark.slow
 async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, home, tmp_path):
-    desk, key = Desk(), Key(KEYS["operator"].private)
-    desk.begins("atlas", repository="https://git.example/atlas")
+    node, key = UnreplicatedNode(), Key(KEYS["operator"].private)
+    node.begins("atlas", repository="https://git.example/atlas")
     repository.git("remote", "add", "origin", "https://git.example/atlas")
     (tmp_path / "op.pem").write_bytes(key.pem())
-    async with listening(desk) as url:
+    async with listening(node) as url:
         with hold_swoosh_up_lock(home):
             await join_cluster(home, wanted := ClusterJoinOptions((url,), key, key_file=tmp_path / "op.pem"))
         home.get_agent_key_path("ada").parent.mkdir()
@@ -228,7 +228,7 @@ async def test_a_copy_that_joins_by_itself_gets_agents_of_its_own(repository, ho
 @pytest.mark.parametrize("command", ["status", "health"])
 async def test_stopped_nodes_are_not_mistaken_for_whatever_has_their_port(home, monkeypatch, command):
     monkeypatch.chdir(home.top)
-    async with listening(Desk()) as url:
+    async with listening(UnreplicatedNode()) as url:
         home.store_cluster_membership(ClusterMembershipFile((url,), "atlas"), Key.generate())
         home.nodes_folder.mkdir()
         done = await typed(command)

@@ -19,7 +19,7 @@ from swoosh.read_tokens import create_read_token
 from tests.helpers.agents.worker_world import PROJECT, World, sdk
 from tests.helpers.common.gits import Repository
 from tests.helpers.node.terminal import listening
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.standins.full_disk import synced
 
 
@@ -40,7 +40,7 @@ async def test_a_worktree_finds_the_cluster_of_its_repository(tmp_path: Path) ->
 async def test_nodes_that_ask_for_a_token_get_that_of_the_repository(tmp_path: Path) -> None:
     home, key = await find_repository_home(Repository(tmp_path / "atlas").path), Key.generate()
     (tmp_path / "token").write_text("sesame\n")
-    async with listening(Desk(read_tokens=("sesame",))) as url:
+    async with listening(UnreplicatedNode(read_tokens=("sesame",))) as url:
         home.store_cluster_membership(ClusterMembershipFile((url,), "atlas", token_file=str(tmp_path / "token")), key)
         async with home.read_membership().open_client(key) as client:
             assert await client.state("atlas") is None
@@ -83,7 +83,7 @@ async def test_a_full_disk_leaves_the_key_that_was_there(tmp_path: Path, monkeyp
 async def test_agents_begin_with_no_remote_that_does_not_exist(tmp_path: Path) -> None:
     repository = Repository(tmp_path / "atlas")
     repository.git("config", "swoosh.remote", "orign")
-    async with listening(Desk()) as url:
+    async with listening(UnreplicatedNode()) as url:
         (await find_repository_home(repository.path)).store_cluster_membership(
             ClusterMembershipFile((url,), "atlas"), Key.generate()
         )
@@ -97,7 +97,7 @@ async def test_swoosh_up_is_advised_only_where_it_starts_the_cluster(tmp_path, m
     repository = Repository(tmp_path / "atlas")
     repository.commit({"readme": "hello\n"})
     home = await find_repository_home(repository.path)
-    async with listening(Desk()) as url:
+    async with listening(UnreplicatedNode()) as url:
         home.store_cluster_membership(ClusterMembershipFile((url,), "atlas"), Key.generate())
     if has_own_nodes:
         home.nodes_folder.mkdir()

@@ -24,10 +24,10 @@ from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.removed_tasks import strip_task_after_retention
 from swoosh.state import BoardTask, Dependency, Goal, MergeQueue, ProjectUsage, PullRequest, TaskRules
 from tests.helpers.agents.issue_project import COMMIT, MERGE, followed, site
-from tests.helpers.agents.plan_sync import DONE, desk, empty, item, plan_of
+from tests.helpers.agents.plan_sync import DONE, checkout, empty, item, plan_of
 from tests.helpers.core.removal import remove_finished
 
-__all__ = ["desk", "empty", "followed", "site"]
+__all__ = ["checkout", "empty", "followed", "site"]
 
 # --- plans ------------------------------------------------------------------------------------------------------------
 
@@ -36,46 +36,46 @@ def is_quiet(sync):
     return not (sync.steps or sync.notices or sync.waiting or sync.outdated)
 
 
-def test_a_plan_leaves_removed_tasks_alone_whatever_becomes_of_their_items(desk):
-    desk.sync("Walrus", "Heron")
-    desk.merge("walrus")
-    desk.sync("Walrus")
-    assert remove_finished(desk.story.solo) == ["heron", "walrus"]
+def test_a_plan_leaves_removed_tasks_alone_whatever_becomes_of_their_items(checkout):
+    checkout.sync("Walrus", "Heron")
+    checkout.merge("walrus")
+    checkout.sync("Walrus")
+    assert remove_finished(checkout.story.solo) == ["heron", "walrus"]
     changed = item("Walrus", "heron", text="New.", priority=0)
     for items in (["Walrus"], ["Heron", changed], [item("Walrus", state=DONE)], [], ["Heron", "Walrus"]):
-        assert is_quiet(sync := desk.sync(*items)), items
+        assert is_quiet(sync := checkout.sync(*items)), items
     assert sync.remarks == [
         "finished, and removed after the retention period: heron (dropped), walrus (merged); tick it, or give it "
         "another {#name}"
     ]
-    assert is_quiet(decide_add_only_sync([plan_of(["Walrus", "Heron"])], desk.tasks))
-    desk.sync("Walrus", item("Otter", "walrus"))
-    assert desk.tasks["otter"].after == ("walrus",) and desk.claim("otter")
+    assert is_quiet(decide_add_only_sync([plan_of(["Walrus", "Heron"])], checkout.tasks))
+    checkout.sync("Walrus", item("Otter", "walrus"))
+    assert checkout.tasks["otter"].after == ("walrus",) and checkout.claim("otter")
 
 
-def test_an_item_that_was_reworded_earlier_finds_its_removed_task(desk):
-    desk.sync("Paint the fense")
-    desk.sync("Paint the fence")
-    desk.merge("paint-the-fense")
-    remove_finished(desk.story.solo)
-    assert is_quiet(desk.sync("Paint the fence"))
+def test_an_item_that_was_reworded_earlier_finds_its_removed_task(checkout):
+    checkout.sync("Paint the fense")
+    checkout.sync("Paint the fence")
+    checkout.merge("paint-the-fense")
+    remove_finished(checkout.story.solo)
+    assert is_quiet(checkout.sync("Paint the fence"))
 
 
-def test_a_plan_that_is_moved_or_renumbered_finds_its_removed_tasks(desk):
-    desk.sync(item("Walrus", id="t1"), item("Heron", id="t2"))
-    desk.merge("t1")
-    desk.merge("t2")
-    remove_finished(desk.story.solo)
-    assert is_quiet(desk.decide(item("Walrus", id="t1"), item("Heron", id="t2"), file="plans/PLAN.md"))
-    desk.sync(item("Otter", id="t1"), item("Walrus", id="t2"), item("Heron", id="t3"))
-    assert [task.title for task in desk.tasks.values() if not task.removed] == ["foreign", "Otter"]
+def test_a_plan_that_is_moved_or_renumbered_finds_its_removed_tasks(checkout):
+    checkout.sync(item("Walrus", id="t1"), item("Heron", id="t2"))
+    checkout.merge("t1")
+    checkout.merge("t2")
+    remove_finished(checkout.story.solo)
+    assert is_quiet(checkout.decide(item("Walrus", id="t1"), item("Heron", id="t2"), file="plans/PLAN.md"))
+    checkout.sync(item("Otter", id="t1"), item("Walrus", id="t2"), item("Heron", id="t3"))
+    assert [task.title for task in checkout.tasks.values() if not task.removed] == ["foreign", "Otter"]
 
 
-def test_the_user_hears_of_other_work_under_the_id_of_a_removed_task(desk):
-    desk.sync(item("Walrus", id="t1"), "Heron")
-    desk.merge("t1")
-    remove_finished(desk.story.solo)
-    sync = desk.sync(item("Otter", id="t1"), "Heron")
+def test_the_user_hears_of_other_work_under_the_id_of_a_removed_task(checkout):
+    checkout.sync(item("Walrus", id="t1"), "Heron")
+    checkout.merge("t1")
+    remove_finished(checkout.story.solo)
+    sync = checkout.sync(item("Otter", id="t1"), "Heron")
     assert is_quiet(sync) and "had other titles when their tasks were finished: t1" in sync.remarks[0]
 
 

@@ -15,11 +15,11 @@ def step(operator):
     """Takes a step on a board with the tasks `parser` and `lexer`, which an agent has claimed."""
 
     def take(transition, task="parser", by="agent", **inputs):
-        operator.desk.does("default", transition, {"task": task, **inputs}, by)
+        operator.node.does("default", transition, {"task": task, **inputs}, by)
 
-    operator.desk.begins("default")
+    operator.node.begins("default")
     tasks = [{"id": "parser", "title": "Write it"}, {"id": "lexer", "title": "Split\nit \x1b[2Jup"}]
-    operator.desk.does("default", "TASKS_ADDED", {"tasks": tasks})
+    operator.node.does("default", "TASKS_ADDED", {"tasks": tasks})
     for name in ("parser", "lexer"):
         take("TASK_CLAIMED", name, agent="ada", lease_ms=60_000)
     return take

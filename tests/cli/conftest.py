@@ -12,14 +12,14 @@ from click.testing import Result
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from tests.helpers.node.terminal import listening, typed
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
 
 class Operator:
     """A terminal, and the node that the commands use."""
 
-    def __init__(self, desk: Desk, url: str, key: Path) -> None:
-        self.desk, self.url, self.key = desk, url, key
+    def __init__(self, node: UnreplicatedNode, url: str, key: Path) -> None:
+        self.node, self.url, self.key = node, url, key
 
     async def run(self, *words: object) -> Result:
         return await typed(*words, "--endpoint", self.url)
@@ -35,7 +35,7 @@ class Operator:
 
 
 def key_file(directory: Path, name: str) -> Path:
-    """One of the desk's keys, as a file for --key."""
+    """One of the node's keys, as a file for --key."""
     path = directory / f"{name}.pem"
     path.write_bytes(KEYS[name].private.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
     return path
@@ -43,6 +43,6 @@ def key_file(directory: Path, name: str) -> Path:
 
 @pytest.fixture
 async def operator(tmp_path: Path) -> AsyncIterator[Operator]:
-    desk = Desk()
-    async with listening(desk) as url:
-        yield Operator(desk, url, key_file(tmp_path, "operator"))
+    node = UnreplicatedNode()
+    async with listening(node) as url:
+        yield Operator(node, url, key_file(tmp_path, "operator"))

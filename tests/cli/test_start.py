@@ -41,9 +41,9 @@ def completing(*words):
 
 @pytest.fixture
 def url(operator):
-    operator.desk.begins("default")
+    operator.node.begins("default")
     tasks = [{"id": "parser", "title": "Split\nit \x1b[2Jup"}, {"id": "lexer", "title": "Write it"}]
-    operator.desk.does("default", "TASKS_ADDED", {"tasks": tasks})
+    operator.node.does("default", "TASKS_ADDED", {"tasks": tasks})
     return operator.url
 
 

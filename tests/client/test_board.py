@@ -6,7 +6,7 @@ from swoosh.client import Accepted, Board, Client, Ending, Key, Report
 from swoosh.hashing import digest
 from swoosh.state import AnsweredQuestion, AttemptCause, AttemptOutcome, AttemptRole, TaskRules, Usage, Wait
 from tests.helpers.node.terminal import listening
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
 WORK = "1" * 40
 REPORT = Report(1, "2" * 40, 3, usage=Usage(1_200, 0), transcript=digest("test", "transcript"))
@@ -15,9 +15,9 @@ REPORT = Report(1, "2" * 40, 3, usage=Usage(1_200, 0), transcript=digest("test",
 @pytest.fixture
 async def board():
     """A board on which the task `parser` is claimed."""
-    desk = Desk()
-    desk.begins("default")
-    async with listening(desk) as url, Client([url], key=Key(KEYS["operator"].private)) as client:
+    node = UnreplicatedNode()
+    node.begins("default")
+    async with listening(node) as url, Client([url], key=Key(KEYS["operator"].private)) as client:
         made = Board(client, "default")
         await must(made.add([{"id": "parser", "title": "Write it"}, {"id": "lexer", "title": "Split it"}]))
         await must(made.claim("parser", agent="ada", seconds=60))

@@ -21,7 +21,7 @@ from swoosh.outcome import Accepted
 from swoosh.state import BoardTask, MergeQueue, TaskState
 from tests.helpers.agents.worker_world import PROJECT, World, sdk
 from tests.helpers.node.terminal import listening
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
 WORK = "1" * 40
 
@@ -245,9 +245,9 @@ async def test_readers_share_a_request_but_none_that_began_before_they_asked():
 
 async def test_requests_that_come_while_a_node_lists_a_large_board_get_all_of_it(monkeypatch):
     monkeypatch.setattr(boards, "TASKS_PER_SLICE", 1)
-    desk = Desk()
-    desk.begins("default")
-    async with listening(desk) as url, Client([url], key=Key(KEYS["operator"].private)) as client:
+    node = UnreplicatedNode()
+    node.begins("default")
+    async with listening(node) as url, Client([url], key=Key(KEYS["operator"].private)) as client:
         board = Board(client, "default")
         await board.add([{"id": f"t{number}", "title": "Do it"} for number in range(100)])
         parts = await asyncio.gather(*(board.excerpt(each=2) for _ in range(4)))
@@ -256,11 +256,11 @@ async def test_requests_that_come_while_a_node_lists_a_large_board_get_all_of_it
 
 async def test_a_node_knows_versions_that_it_has_not_served():
     """So behind a load balancer, each node sends the whole board once at most."""
-    desk = Desk()
-    desk.begins("default")
+    node = UnreplicatedNode()
+    node.begins("default")
     async with (
-        listening(desk) as one,
-        listening(desk) as other,
+        listening(node) as one,
+        listening(node) as other,
         Client([one], key=Key(KEYS["operator"].private)) as first,
         Client([other]) as second,
     ):

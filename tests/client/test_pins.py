@@ -17,7 +17,7 @@ from swoosh.client.transport import HttpTransport, ProxyUpstream, RequestNotSent
 from tests.helpers.common.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.needs import needs
 from tests.helpers.node.terminal import port_of
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 ANOTHER = pins.compute_key_pin(b"another")
 
@@ -32,7 +32,9 @@ async def server(authority):
         seen.append(request.headers.get("Authorization"))
         return web.json_response({})
 
-    async with port_of(Desk(), routes=[web.get("/seen", see)], certificate=certificate_of(authority)) as listener:
+    async with port_of(
+        UnreplicatedNode(), routes=[web.get("/seen", see)], certificate=certificate_of(authority)
+    ) as listener:
         yield f"https://127.0.0.1:{listener.port}", seen
 
 

@@ -15,7 +15,7 @@ from swoosh.client.transport import HttpTransport, ProxyUpstream
 from tests.helpers.common.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.common.web import served
 from tests.helpers.node.terminal import port_of
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.standins.name_server import NO_SUCH_NAME, serve_names
 
 ONCE = Policy(pause_min=99, pause_max=99)
@@ -57,7 +57,7 @@ async def proxy_to(port):
 
 async def test_commands_streams_and_downloads_use_the_proxy_once_the_setting_is_made(monkeypatch, names):
     url = "http://swoosh.test"
-    async with port_of(Desk()) as node, proxy_to(node.port) as (proxy, heads):
+    async with port_of(UnreplicatedNode()) as node, proxy_to(node.port) as (proxy, heads):
         monkeypatch.setenv("HTTP_PROXY", proxy)
         assert "set SWOOSH_PROXY=env" in (await fetch_health_of_endpoints([url], 30)).silent[url]
         assert not heads
@@ -77,7 +77,10 @@ async def test_commands_streams_and_downloads_use_the_proxy_once_the_setting_is_
 
 async def test_a_tunnel_hides_the_token_and_keeps_the_pin(tmp_path):
     (authority := Authority(tmp_path)).issue()
-    async with port_of(Desk(), certificate=certificate_of(authority)) as node, proxy_to(node.port) as (proxy, heads):
+    async with (
+        port_of(UnreplicatedNode(), certificate=certificate_of(authority)) as node,
+        proxy_to(node.port) as (proxy, heads),
+    ):
         async with Client(f"https://{pin_of(authority)}@swoosh.test", token="private", proxy=proxy) as client:
             assert await client.health()
         assert b"Proxy-Authorization: Basic" in heads[0] and b"private" not in heads[0]

@@ -11,7 +11,7 @@ from swoosh.regions.board.attempts import REASON_CHARS_KEPT
 from swoosh.regions.board.dependencies import is_or_depends_on_task
 from swoosh.regions.board.returns import FREE_LOST_LEASES_MAX
 from tests.helpers.core.charts import released_chart
-from tests.helpers.core.solo_board import Story
+from tests.helpers.core.solo_board import SoloBoard
 
 WORK = "1" * 40
 
@@ -35,7 +35,7 @@ RETRY = ("op", "TASK_REOPENED", {"reason": "again"})
     ],
 )
 def test_who_had_a_task_at_the_upgrade_stays_its_author(before, after):
-    story = Story(released_chart(4))
+    story = SoloBoard(released_chart(4))
     story.claims("alice")
     for signer, transition, inputs in before:
         story.does(signer, transition, **inputs)
@@ -67,7 +67,7 @@ LATE_REPORT = {"role": "work", "agent": "alice", "outcome": "interrupted", "star
 )
 def test_a_program_that_gives_a_task_back_untouched_may_review_it(steps, may_review):
     """The SDK of 77dc4105 has no other way to say that it has changed nothing."""
-    story = Story(the_chart())
+    story = SoloBoard(the_chart())
     story.claims("alice")
     for signer, transition, inputs in steps:
         story.does(signer, transition, **inputs)
@@ -77,7 +77,7 @@ def test_a_program_that_gives_a_task_back_untouched_may_review_it(steps, may_rev
 
 
 def test_a_claim_from_before_the_upgrade_ends_as_a_recorded_attempt():
-    story = Story(released_chart(4))
+    story = SoloBoard(released_chart(4))
     story.claims("alice")
     claimed_ms = story.tasks["parser"].since_ms
     assert story.tries("alice", "TASK_RETURNED", reason="Which?", outcome="question").code is Code.INPUTS_INVALID
@@ -90,7 +90,7 @@ def test_a_claim_from_before_the_upgrade_ends_as_a_recorded_attempt():
 
 
 def test_a_task_keeps_only_its_latest_attempts_and_answers():
-    story, rounds = Story(the_chart()), max(limits.ATTEMPTS_KEPT, limits.ANSWERS_KEPT) + 2
+    story, rounds = SoloBoard(the_chart()), max(limits.ATTEMPTS_KEPT, limits.ANSWERS_KEPT) + 2
     question = "?" * limits.TEXT_CHARS_MAX
     for number in range(1, rounds + 1):
         story.claims("alice")
@@ -104,7 +104,7 @@ def test_a_task_keeps_only_its_latest_attempts_and_answers():
 
 def test_reviews_do_not_hide_lost_leases():
     """Otherwise a task that crashes its agents could be tried for ever."""
-    story = Story(the_chart())
+    story = SoloBoard(the_chart())
     review = {"role": "review", "agent": "bo", "outcome": "failed", "started_ms": 0, "attempt": {"number": 1}}
     for _ in range(FREE_LOST_LEASES_MAX + 1):
         story.claims("alice")
@@ -148,7 +148,7 @@ def random_step(rng, name, task):
 @pytest.mark.parametrize("seed", range(8))
 def test_the_guarantees_hold_in_a_random_history(seed):
     """One owner; no verdict from an author; a held submission needs a person; only a failure costs a try; no circle."""
-    rng, story = Random(seed), Story(the_chart(), NAMES)
+    rng, story = Random(seed), SoloBoard(the_chart(), NAMES)
     wrote = {name: set() for name in NAMES}
     lost_in_a_row = dict.fromkeys(NAMES, 0)
     for _ in range(250):

@@ -1,7 +1,7 @@
 """The status of a project whose council works on the board says what it waits for, and what to type."""
 
 from swoosh.wait_reasons import ResponsibleParty
-from tests.helpers.core.board_council import BoardCouncilStory, story_with
+from tests.helpers.core.board_council import SoloCouncil, story_with
 
 SEAT_COMMAND = "swoosh agent --role {} --agent NAME --project atlas"
 
@@ -72,7 +72,7 @@ def test_a_task_for_a_role_that_the_council_lacks():
 
 
 def test_a_setup_that_fails():
-    story = BoardCouncilStory()
+    story = SoloCouncil()
     story.does("pam", "ENVIRONMENT_TRIAL_RECORDED", passed=False, output="npm ERR!\nmissing lock file")
     what, who, _ = only_wait(story)
     assert (what, who) == (

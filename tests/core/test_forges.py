@@ -5,7 +5,7 @@ import pytest
 from chaos.workload.solo import the_chart
 from swoosh import limits
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
-from tests.helpers.core.solo_board import Story
+from tests.helpers.core.solo_board import SoloBoard
 
 FIRST, SECOND, MERGED = (digit * 40 for digit in "123")
 
@@ -13,7 +13,7 @@ FIRST, SECOND, MERGED = (digit * 40 for digit in "123")
 @pytest.fixture
 def story():
     """Its task is accepted, and in pull request 4."""
-    story = Story(the_chart())
+    story = SoloBoard(the_chart())
     submit(story, FIRST)
     story.does("pam", "TASK_DELIVERED", number=4, url="https://forge.example/pulls/4", commit=FIRST)
     return story
@@ -89,7 +89,7 @@ def test_a_message_that_was_meant_for_a_running_agent_is_refused_once_it_has_sub
 
 
 def test_a_retry_at_the_forge_does_not_renew_a_budget():
-    story = Story(the_chart())
+    story = SoloBoard(the_chart())
     story.solo.propose("BUDGETS_SET", {"task": {"tokens": 10}}, signer="op")
     story.claims("alice")
     story.does("alice", "TASK_RETURNED", reason="later", attempt={"number": 1, "usage": {"input_tokens": 20}})

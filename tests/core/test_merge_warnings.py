@@ -4,12 +4,12 @@ import pytest
 
 from chaos.workload.solo import the_chart
 from swoosh import limits
-from tests.helpers.core.solo_board import Story
+from tests.helpers.core.solo_board import SoloBoard
 
 
 @pytest.fixture
 def story():
-    return Story(the_chart(), ("parser",))
+    return SoloBoard(the_chart(), ("parser",))
 
 
 def warn(story, code, **more):

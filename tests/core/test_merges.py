@@ -13,7 +13,7 @@ from swoosh.errors import InvariantBroken
 from swoosh.hashing import compute_hex_digest, digest, hash_collection_entries
 from swoosh.outcome import Accepted, Code
 from tests.helpers.core.charts import released_chart
-from tests.helpers.core.solo_board import Story
+from tests.helpers.core.solo_board import SoloBoard
 
 WORK, TREE, TIP, BASE = (digit * 40 for digit in "1234")
 SIGNATURE = "ab" * 64
@@ -43,7 +43,7 @@ def accept(story, *names, commit=WORK):
 
 @cache
 def accepted():
-    story = Story(the_chart(), ("parser", "lexer"))
+    story = SoloBoard(the_chart(), ("parser", "lexer"))
     accept(story, "parser", "lexer")
     return story
 
@@ -127,7 +127,7 @@ def test_a_bad_input_is_refused_by_name(story, transition, member, value):
 def test_the_largest_steps_fit_into_a_request_and_look_like_no_secret():
     names = [f"{number:064}" for number in range(limits.MEMBERS_MAX)]
     batch = {name: object_id(name) for name in names[: limits.MERGE_BATCH_MAX]}
-    story, text = Story(the_chart(), batch), "\N{COLLISION SYMBOL}" * limits.TEXT_CHARS_MAX
+    story, text = SoloBoard(the_chart(), batch), "\N{COLLISION SYMBOL}" * limits.TEXT_CHARS_MAX
     does(story, "TASKS_CONFIGURED", check=text, approvals=0)
     does(story, "TASK_RULES_CHANGED", setup=text)
     sent = []
@@ -150,7 +150,7 @@ def test_the_largest_steps_fit_into_a_request_and_look_like_no_secret():
 
 
 def test_a_submission_and_its_approvals_keep_their_signatures_until_the_next_submission():
-    story = Story(the_chart())
+    story = SoloBoard(the_chart())
     story.claims("alice")
     story.does("alice", "TASK_DONE", commit=WORK, signature=SIGNATURE)
     story.does("bob", "TASK_JUDGED", commit=WORK, verdict="approve", signature=SIGNATURE[::-1])
@@ -274,7 +274,7 @@ def test_a_reset_forgets_the_foreign_commits_that_the_target_loses(story):
 
 
 def test_who_wrote_discarded_work_before_the_upgrade_stays_its_author():
-    story = Story(released_chart(4))
+    story = SoloBoard(released_chart(4))
     accept(story, "parser")
     story.does("op", "TASK_MERGED", commit=WORK, merged=TIP)
     assert {tries(story, transition).code for transition in VALID} == {Code.UNKNOWN_TRANSITION}

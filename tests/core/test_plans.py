@@ -10,7 +10,7 @@ from swoosh.outcome import Accepted
 from swoosh.regions.board.dependencies import find_tasks_blocked_by_cycles
 from swoosh.regions.retired import board_until_4
 from tests.helpers.core.charts import released_chart
-from tests.helpers.core.solo_board import Story
+from tests.helpers.core.solo_board import SoloBoard
 
 NAMES = st.sampled_from("abcdefg")
 
@@ -22,7 +22,7 @@ def test_circles_are_found_as_the_released_rule_finds_them(after):
 
 
 def test_a_circle_through_tasks_that_are_not_revised_is_refused():
-    story = Story(the_chart(), ("a",))
+    story = SoloBoard(the_chart(), ("a",))
     chain = [{"id": name, "title": name, "after": [before]} for before, name in ("ab", "bc", "cd")]
     story.solo.propose("TASKS_ADDED", {"tasks": chain})
     outcome = story.solo.propose("TASKS_REVISED", {"tasks": [{"id": "a", "after": ["d"]}]}, signer="op")
@@ -31,13 +31,13 @@ def test_a_circle_through_tasks_that_are_not_revised_is_refused():
 
 @pytest.mark.parametrize("version", [5, 6])
 def test_a_released_statechart_revises_a_task(version):
-    story = Story(released_chart(version), ("a",))
+    story = SoloBoard(released_chart(version), ("a",))
     outcome = story.solo.propose("TASKS_REVISED", {"tasks": [{"id": "a", "title": "Another"}]}, signer="op")
     assert isinstance(outcome, Accepted), outcome
 
 
 def test_a_task_can_wait_for_a_large_phase():
-    story, names = Story(the_chart()), [f"t{number}" for number in range(limits.DEPENDENCIES_MAX)]
+    story, names = SoloBoard(the_chart()), [f"t{number}" for number in range(limits.DEPENDENCIES_MAX)]
     for start in range(0, len(names), 200):
         story.solo.propose(
             "TASKS_ADDED", {"tasks": [{"id": name, "title": "t"} for name in names[start : start + 200]]}
@@ -50,14 +50,14 @@ def test_a_task_can_wait_for_a_large_phase():
 @pytest.mark.parametrize("signer", ["op", "pam"])
 def test_a_task_in_the_released_form_is_stored_as_before(signer):
     added = {"tasks": [{"id": "a", "title": "A", "text": "more", "after": ["parser"], "source": "x", "outside": True}]}
-    old, new = Story(released_chart(4)), Story(the_chart())
+    old, new = SoloBoard(released_chart(4)), SoloBoard(the_chart())
     for story in (old, new):
         assert isinstance(story.solo.propose("TASKS_ADDED", added, signer=signer), Accepted)
     assert new.tasks["a"] == old.tasks["a"]
 
 
 def test_a_task_that_its_plan_brings_back_is_still_held_to_its_budget():
-    story = Story(the_chart())
+    story = SoloBoard(the_chart())
     story.solo.propose("BUDGETS_SET", {"task": {"tokens": 10}}, signer="op")
     story.claims("alice")
     story.does("alice", "TASK_RETURNED", reason="later", attempt={"number": 1, "usage": {"input_tokens": 11}})

@@ -5,14 +5,14 @@ import pytest
 from chaos.workload.solo import the_chart
 from swoosh.outcome import Code
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
-from tests.helpers.core.solo_board import Story
+from tests.helpers.core.solo_board import SoloBoard
 
 WORK = "1" * 40
 
 
 @pytest.fixture
 def story():
-    return Story(the_chart(), ("parser",))
+    return SoloBoard(the_chart(), ("parser",))
 
 
 def task(story):

@@ -16,14 +16,14 @@ from swoosh.outcome import Accepted
 from swoosh.project_status import compute_project_status
 from swoosh.state import ProjectUsage
 from swoosh.wait_reasons import ResponsibleParty, WaitReason
-from tests.helpers.core.solo_board import Story
+from tests.helpers.core.solo_board import SoloBoard
 
 TOKEN = {"code": "forge", "text": "the token is refused", "command": "swoosh doctor /srv/atlas"}
 
 
 @pytest.fixture
 def solo():
-    solo = Story(the_chart()).solo
+    solo = SoloBoard(the_chart()).solo
     second = {"principal": solo.principals["bob"], "name": "bob", "roles": ["operator"]}
     for step, inputs in ("RUNNERS_ENABLED", {}), ("IDENTITY_ADDED", second):
         assert isinstance(solo.propose(step, inputs), Accepted)
@@ -44,7 +44,7 @@ def obstacles(solo):
 
 
 def test_only_an_admin_gives_a_project_to_runners():
-    solo = Story(the_chart()).solo
+    solo = SoloBoard(the_chart()).solo
     assert solo.propose("RUNNERS_ENABLED", {}, signer="op").failing_guard == "authorised"
     assert solo.propose("RUNNER_REPORTED", {"lease_ms": 1}, signer="op").failing_guard == "runners_enabled"
 

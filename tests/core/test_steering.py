@@ -8,7 +8,7 @@ from chaos.workload.solo import the_chart
 from swoosh import budgets, limits
 from swoosh.outcome import Accepted, Code
 from swoosh.state import Usage, UsageTotal
-from tests.helpers.core.solo_board import Story
+from tests.helpers.core.solo_board import SoloBoard
 
 WORK, NAMES = "1" * 40, ("a", "b", "c")
 
@@ -22,7 +22,7 @@ def test_money_is_rounded_to_cents(micros, text):
 
 
 def test_only_the_latest_days_and_messages_are_kept():
-    story, rounds = Story(the_chart()), limits.DAYS_KEPT + 2
+    story, rounds = SoloBoard(the_chart()), limits.DAYS_KEPT + 2
     for _ in range(rounds):
         story.solo.tick(budgets.DAY_MS)
         story.claims("alice")
@@ -35,7 +35,7 @@ def test_only_the_latest_days_and_messages_are_kept():
 
 
 def test_absurd_usage_cannot_break_the_state():
-    story = Story(the_chart())
+    story = SoloBoard(the_chart())
     most = dict.fromkeys(Usage.__struct_fields__, limits.INTEGER_MAX)
     for number in (1, 2):
         story.claims("alice")
@@ -44,7 +44,7 @@ def test_absurd_usage_cannot_break_the_state():
 
 
 def test_an_answer_for_an_earlier_attempt_grants_nothing():
-    story = Story(the_chart())
+    story = SoloBoard(the_chart())
     for command in ("ls", "rm -r ."):
         story.claims("alice")
         story.does("alice", "TASK_REQUEST_MADE", kind="permission", text="Run", detail=command)
@@ -55,7 +55,7 @@ def test_an_answer_for_an_earlier_attempt_grants_nothing():
 
 
 def test_a_withdrawn_request_takes_no_answer_and_its_number_is_not_used_again():
-    story = Story(the_chart())
+    story = SoloBoard(the_chart())
     story.claims("alice")
     story.does("alice", "TASK_REQUEST_MADE", kind="permission", text="Run")
     story.does("alice", "TASK_RENEWED", lease_ms=1_000, withdraws=True)
@@ -89,7 +89,7 @@ def random_step(rng, task):
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_the_sums_agree_and_budgets_hold_in_a_random_history(seed):
-    rng, story = Random(seed), Story(the_chart(), NAMES)
+    rng, story = Random(seed), SoloBoard(the_chart(), NAMES)
     attempts, refused_by = {}, set()
     for _ in range(250):
         name, before = rng.choice(NAMES), story.solo.regions().tasks

@@ -14,7 +14,7 @@ from swoosh.principal import WHOOSH_CALLER_PREFIX
 from swoosh.regions.board.removal import iter_removable_tasks
 from swoosh.state import BoardTask, Goal, PlanOrigin
 from tests.helpers.core.removal import expire, remove_finished
-from tests.helpers.core.solo_board import Story
+from tests.helpers.core.solo_board import SoloBoard
 
 WORK, MERGE, OTHER = (digit * 40 for digit in "123")
 TEXT = "PLANTED"
@@ -48,7 +48,7 @@ def complete_as_caller(story, name, **work):
 
 @cache
 def _ended():
-    story = Story(the_chart(), ["other"])
+    story = SoloBoard(the_chart(), ["other"])
     texts = dict.fromkeys(("title", "text", "source", "acceptance"), TEXT) | {"labels": [TEXT], "files": [TEXT]}
     more = {"outside": True, "issue": {"labels": [TEXT]}, "origin": {"file": "PLAN.md", "phase": TEXT}}
     does(story, "TASKS_ADDED", tasks=[{"id": name, **texts, **more} for name in ENDED])

@@ -14,17 +14,17 @@ from chaos.workload.steer import agreement, drive
 from cluster.storage.project_loader import ProjectLoader
 from tests.docs.pages import DOCS
 from tests.helpers.node.terminal import listening
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 SCRIPT = DOCS / "reference" / "state_hash.py"
 
 
 async def answer(solo: Solo, project: str) -> bytes:
     """What `GET /state` serves of a project, whole."""
-    desk = Desk()
-    desk.machine = solo.machine
-    desk.projects = ProjectLoader(solo.machine, desk.clock)
-    async with listening(desk) as url, aiohttp.request("GET", f"{url}/state?project={project}") as reply:
+    node = UnreplicatedNode()
+    node.machine = solo.machine
+    node.projects = ProjectLoader(solo.machine, node.clock)
+    async with listening(node) as url, aiohttp.request("GET", f"{url}/state?project={project}") as reply:
         return await reply.read()
 
 

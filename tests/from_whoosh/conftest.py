@@ -117,13 +117,13 @@ class Pair:
 
 @pytest.fixture
 async def serve() -> AsyncIterator[Serve]:
-    """Serve a desk with the plugin on it. ``peers`` answer for the other members."""
+    """Serve a node with the plugin on it. ``peers`` answer for the other members."""
     sockets = OutboundHttpTransport()
     async with serving() as start:
 
-        async def settled(desk: Any, peers: Any = None) -> Caller:
-            desk.plugins = [Plugin(desk, MemberReportCollector(desk, peers), sockets, peers)]
-            return await start(desk)
+        async def settled(node: Any, peers: Any = None) -> Caller:
+            node.plugins = [Plugin(node, MemberReportCollector(node, peers), sockets, peers)]
+            return await start(node)
 
         yield settled
     await sockets.close()

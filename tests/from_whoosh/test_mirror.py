@@ -13,7 +13,7 @@ from cluster.from_whoosh.legacy import WhooshReadError
 from cluster.from_whoosh.mirror import MirroredRequestBatch, RequestMirror
 from cluster.from_whoosh.record import ApiPartComparisonSummary, WhooshComparisonResults, build_empty_summary
 from cluster.providers.whoosh_settings import WhooshSettings
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Serve
 
 LOCAL = ("127.0.0.0/8",)
@@ -25,14 +25,14 @@ async def silent(_: str) -> Any:
 
 
 @pytest.fixture
-def desk() -> Desk:
-    return Desk(whoosh=WhooshSettings(legacy_url="http://whoosh"), trusted_proxies=LOCAL)
+def node() -> UnreplicatedNode:
+    return UnreplicatedNode(whoosh=WhooshSettings(legacy_url="http://whoosh"), trusted_proxies=LOCAL)
 
 
-async def test_the_summary_is_served_by_part(desk: Desk, serve: Serve) -> None:
+async def test_the_summary_is_served_by_part(node: UnreplicatedNode, serve: Serve) -> None:
     part = ApiPartComparisonSummary(compared=3, differences=1, clean_since_ms=5, last_event_ms=7, incomplete=True)
-    ask = await serve(desk)
-    desk.plugins[0].mirror.record = WhooshComparisonResults(build_empty_summary() | {"council": part})
+    ask = await serve(node)
+    node.plugins[0].mirror.record = WhooshComparisonResults(build_empty_summary() | {"council": part})
     body = (await ask.get("/shadow")).body
     assert body["council"] == {
         "compared": 3,
@@ -45,7 +45,9 @@ async def test_the_summary_is_served_by_part(desk: Desk, serve: Serve) -> None:
     assert body["execution"] == {**dict.fromkeys(body["council"], 0), "incomplete": False}
 
 
-async def test_a_copy_is_compared_by_the_leader(desk: Desk, serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_copy_is_compared_by_the_leader(
+    node: UnreplicatedNode, serve: Serve, monkeypatch: pytest.MonkeyPatch
+) -> None:
     council = {"council_id": "atlas", "core_roles": [{"role_name": "lead", "agent_id": "ada"}]}
     documents = {"projects": {"projects": [{"id": "atlas"}]}, "tasks": {"tasks": []}, "atlas": council}
 
@@ -53,8 +55,8 @@ async def test_a_copy_is_compared_by_the_leader(desk: Desk, serve: Serve, monkey
         return documents.get(path.partition("?")[0].rpartition("/")[2])
 
     monkeypatch.setattr(legacy, "build_whoosh_reader", lambda node, sockets: read)
-    ask = await serve(desk)
-    made = desk.plugins[0].mirror
+    ask = await serve(node)
+    made = node.plugins[0].mirror
     assert (await ask.post("/shadow/mirror/api/v1/councils/atlas/claims", CLAIM)).status == 204
     assert (await ask.post("/shadow/mirror/api/v1/agents/register", CLAIM)).status == 204, "it changes no project"
     assert (await ask.post("/shadow/mirror/api/v1/scaling", {})).status == 204
@@ -66,10 +68,12 @@ async def test_a_copy_is_compared_by_the_leader(desk: Desk, serve: Serve, monkey
     assert "does not start or stop agents" in cause and unmapped["request"] == "POST /api/v1/scaling"
 
 
-async def test_a_full_queue_drops_copies_and_says_so(desk: Desk, serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_full_queue_drops_copies_and_says_so(
+    node: UnreplicatedNode, serve: Serve, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(mirror, "QUEUE_MAX", 2)
-    ask = await serve(desk)
-    made = desk.plugins[0].mirror
+    ask = await serve(node)
+    made = node.plugins[0].mirror
     for _ in range(5):
         assert (await ask.post("/shadow/mirror/api/v1/councils/atlas/claims", CLAIM)).status == 204
     made.add_batch_to_comparison(await made.drain_queue_into_batch())
@@ -78,7 +82,10 @@ async def test_a_full_queue_drops_copies_and_says_so(desk: Desk, serve: Serve, m
 
 
 async def test_copies_come_from_trusted_proxies_and_only_if_there_is_a_whoosh(serve: Serve) -> None:
-    stranger, alone = Desk(whoosh=WhooshSettings(legacy_url="http://whoosh")), Desk(trusted_proxies=LOCAL)
+    stranger, alone = (
+        UnreplicatedNode(whoosh=WhooshSettings(legacy_url="http://whoosh")),
+        UnreplicatedNode(trusted_proxies=LOCAL),
+    )
     refused = await (await serve(stranger)).post("/shadow/mirror/api/v1/projects", {})
     assert refused.status == 403 and "http.trusted_proxies" in refused.body["help"]
     unused = await (await serve(alone)).post("/shadow/mirror/api/v1/projects", {})
@@ -99,14 +106,14 @@ class Leader:
         return 200, msgspec.msgpack.encode(self.mirror.record)
 
 
-async def test_a_follower_passes_copies_on_and_keeps_the_record_for_the_next_leader(desk: Desk) -> None:
-    leading = Desk(whoosh=desk.whoosh)
+async def test_a_follower_passes_copies_on_and_keeps_the_record_for_the_next_leader(node: UnreplicatedNode) -> None:
+    leading = UnreplicatedNode(whoosh=node.whoosh)
     first, restarted = (RequestMirror(leading, silent) for _ in "ab")  # type: ignore[arg-type]
     way = Leader(first)
-    follower = RequestMirror(desk, silent, way)  # type: ignore[arg-type]
+    follower = RequestMirror(node, silent, way)  # type: ignore[arg-type]
     follower.enqueue_request_copy("POST", "/api/v1/councils/atlas/claims", msgspec.json.encode(CLAIM))
     first.record = first.record.with_compared_events_counted(["council"] * 5)
-    for desk.raft.leader in ("", "n2"):  # copies wait until there is a leader
+    for node.raft.leader in ("", "n2"):  # copies wait until there is a leader
         await follower.compare_or_forward_to_leader()
     assert follower.record == first.record and follower.summary["council"].last_event_ms > 0
     way.mirror = restarted

@@ -26,9 +26,9 @@ from cluster.security.bearer_tokens import BearerAccessConfig
 from swoosh import limits
 from tests.from_whoosh.conftest import ATLAS, issue
 from tests.helpers.common import web as helper
-from tests.helpers.core.removal import remove_at_desk
+from tests.helpers.core.removal import remove_on_node
 from tests.helpers.node.terminal import listening
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 CLAIM = WhooshWriteRequest("role", "atlas", {"agent_id": "ada", "role_name": "lead"})
 
@@ -236,23 +236,23 @@ def limiting(count: int, *, wait: str) -> Any:
 
 
 @asynccontextmanager
-async def node() -> AsyncIterator[tuple[str, Desk]]:
+async def open_node() -> AsyncIterator[tuple[str, UnreplicatedNode]]:
     """A node that lets everybody use WHOOSH's routes."""
-    desk = Desk(
+    node = UnreplicatedNode(
         whoosh=Settings(
             rate_per_minute=0, access=BearerAccessConfig(anonymous=frozenset({"service", "agent", "developer"}))
         )
     )
-    async with listening(desk) as url:
-        yield url, desk
+    async with listening(node) as url:
+        yield url, node
 
 
 @asynccontextmanager
-async def node_with_atlas(**said: Any) -> AsyncIterator[tuple[str, Desk, aiohttp.ClientSession]]:
-    async with node() as (url, desk), aiohttp.ClientSession(f"{url}/api/v1/", raise_for_status=True) as session:
+async def node_with_atlas(**said: Any) -> AsyncIterator[tuple[str, UnreplicatedNode, aiohttp.ClientSession]]:
+    async with open_node() as (url, node), aiohttp.ClientSession(f"{url}/api/v1/", raise_for_status=True) as session:
         await session.post("projects", json=ATLAS | said)
-        desk.grant_license("atlas")
-        yield url, desk, session
+        node.grant_license("atlas")
+        yield url, node, session
 
 
 def contents(tasks: list[dict[str, Any]]) -> list[tuple[Any, ...]]:
@@ -316,10 +316,10 @@ async def test_a_removed_task_is_not_imported_again_and_a_hand_back_warns_of_it(
     legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(1)}))
     for step in ("claim", "complete"):
         legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest(step, "atlas.1", {"agent_id": "ada"}))
-    async with node_with_atlas() as (url, desk, session):
+    async with node_with_atlas() as (url, node, session):
         command = ("whoosh", "import", legacy.url, "--endpoint", url)
         await legacy.run(*command)
-        assert remove_at_desk(desk, "atlas") == ["issue-1"]
+        assert remove_on_node(node, "atlas") == ["issue-1"]
         assert ((await legacy.run(*command)).exit_code, await listed(session)) == (0, [])
         back = await legacy.run("whoosh", "hand-back", legacy.url, "--endpoint", url)
         assert back.exit_code == 0 and "are not handed back: 1." in back.stderr
@@ -331,11 +331,11 @@ async def test_issues_that_an_earlier_release_stored_as_sources_become_tasks_onc
     foreign = "https://git.example/api-2/issues/1"
     no_issues = [ATLAS["repository"], "https://git.example/api-2", "https://docs.example/guide"]
     legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(4)}))
-    async with node_with_atlas() as (url, desk, session):
+    async with node_with_atlas() as (url, node, session):
         sources = [only_source, with_task, dropped, at_whoosh, foreign, *no_issues]
         for said in ({"sources": sources}, {"issue": issue(2)}, {"issue": issue(3)}):
             await session.post("tasks/ingest", json={"project_id": "atlas", **said})
-        desk.does("atlas", "TASK_DROPPED", {"task": "issue-3", "reason": "nobody needs it"})
+        node.does("atlas", "TASK_DROPPED", {"task": "issue-3", "reason": "nobody needs it"})
         back = ("whoosh", "hand-back", legacy.url, "--endpoint", url)
         assert (await legacy.run(*back)).exit_code == 0
         theirs = [task["issue_url"] for task in legacy.whoosh.records.read_tasks("")]
@@ -347,9 +347,9 @@ async def test_issues_that_an_earlier_release_stored_as_sources_become_tasks_onc
 
 async def test_a_project_keeps_its_name_and_the_skills_of_its_roles(legacy: Legacy) -> None:
     described = {"project_name": "Atlas Three", "core_roles": [{"role_name": "lead", "required_skills": ["gis"]}]}
-    async with node_with_atlas(**described) as (source, _, _), node() as (url, desk):
+    async with node_with_atlas(**described) as (source, _, _), open_node() as (url, node):
         assert (await legacy.run("whoosh", "import", source, "--endpoint", url)).exit_code == 0
-    formation = desk.machine.project("atlas").regions.meta.formation
+    formation = node.machine.project("atlas").regions.meta.formation
     assert (formation.project_name, formation.descriptions[0].skills) == ("Atlas Three", ("gis",))
 
 

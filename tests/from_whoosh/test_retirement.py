@@ -18,7 +18,7 @@ from cluster.security.bearer_tokens import BearerAccessConfig
 from tests.from_whoosh.conftest import ATLAS, issue
 from tests.helpers.common.web import served
 from tests.helpers.node.terminal import typed
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.standins.issues import SECRET_KEYS, Issue, delivery
 
 PEERS = {"peers": [{"addrs": ["/ip4/192.0.2.1/tcp/9000"]}]}
@@ -35,11 +35,11 @@ class Migration:
         return web.json_response(document, status=404 if document is None else 200)
 
     def configure(self, **keys):
-        self.desk.config.whoosh = replace(self.desk.config.whoosh, **keys)
+        self.node.config.whoosh = replace(self.node.config.whoosh, **keys)
 
     def switch(self, mode):
         for part in ("council", "ingestion", "execution"):
-            self.desk.does("@cluster", "FLAG_SET", {"name": f"route.{part}", "value": mode}, by="admin")
+            self.node.does("@cluster", "FLAG_SET", {"name": f"route.{part}", "value": mode}, by="admin")
 
     async def get(self, path):
         return (await self.ask.get(f"/api/v1/{path}", checked=False)).body
@@ -64,8 +64,8 @@ class Migration:
 @pytest.fixture
 async def site(serve, monkeypatch):
     async def boot(_, project):
-        desk.does(project, "BOOT_CONFIGURED", {"chart_hash": desk.chart.hash}, "node")
-        desk.does(project, "BOOT_LICENSE_GRANTED", {}, "node")
+        node.does(project, "BOOT_CONFIGURED", {"chart_hash": node.chart.hash}, "node")
+        node.does(project, "BOOT_LICENSE_GRANTED", {}, "node")
         return True
 
     monkeypatch.setattr(adapter, "_wait_for_project_boot", boot)
@@ -77,10 +77,10 @@ async def site(serve, monkeypatch):
         whoosh = WhooshSettings(
             legacy_url=site.url, rate_per_minute=0, access=access, profiles={"lead": RoleProfile("lead", core=True)}
         )
-        site.desk = desk = Desk(whoosh=whoosh, issues=IssueSettings(**SECRET_KEYS))
-        desk.outbound_rules = type(desk.outbound_rules)(desk.clock, [site.url], closed=lambda _: None)
-        desk.begins("default")
-        site.ask = await serve(desk)
+        site.node = node = UnreplicatedNode(whoosh=whoosh, issues=IssueSettings(**SECRET_KEYS))
+        node.outbound_rules = type(node.outbound_rules)(node.clock, [site.url], closed=lambda _: None)
+        node.begins("default")
+        site.ask = await serve(node)
         yield site
 
 
@@ -182,7 +182,7 @@ async def test_a_brief_stays_one_project_and_a_formed_council_does_not_begin_aga
     }
     output = await site.run("whoosh", "import", site.url)
     assert "projects: WHOOSH lists 3; 2 copied, 1 already there" in output
-    assert [was_council_formed_by_whoosh(site.desk.machine.project(name).regions.meta) for name in "13"] == [
+    assert [was_council_formed_by_whoosh(site.node.machine.project(name).regions.meta) for name in "13"] == [
         True,
         False,
     ]

@@ -14,7 +14,7 @@ from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.http.members import MemberReport
 from cluster.network.outbound import UnreachableError
 from cluster.providers.whoosh_settings import WhooshSettings
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Caller, Serve
 
 URL = "http://whoosh.example"
@@ -37,12 +37,12 @@ class Peers:
 
 async def served(serve: Serve, url: str, **others: WhooshCallStats) -> Caller:
     """A node of a cluster whose rollout was halted. All parts are switched to SWOOSH."""
-    desk = Desk(whoosh=WhooshSettings(legacy_url=url))
-    desk.does("@cluster", "ROLLOUT_PLANNED", PLAN, by="admin")
-    desk.does("@cluster", "ROLLOUT_HALTED", HALT, by="node")
-    ask = await serve(desk, Peers(**others))
+    node = UnreplicatedNode(whoosh=WhooshSettings(legacy_url=url))
+    node.does("@cluster", "ROLLOUT_PLANNED", PLAN, by="admin")
+    node.does("@cluster", "ROLLOUT_HALTED", HALT, by="node")
+    ask = await serve(node, Peers(**others))
     if url:
-        desk.plugins[0].to_whoosh.calls = WhooshCallStats(start="a", untold=3, left_to_whoosh=12)
+        node.plugins[0].to_whoosh.calls = WhooshCallStats(start="a", untold=3, left_to_whoosh=12)
     return ask
 
 
@@ -102,8 +102,8 @@ async def test_it_is_not_replaced_while_another_node_may_have_it(
 
 
 async def test_a_cluster_that_replaced_nothing_learns_how_to_begin(serve: Serve) -> None:
-    desk = Desk()
-    ask = await serve(desk, Peers(n2=WhooshCallStats(), n3=WhooshCallStats()))
+    node = UnreplicatedNode()
+    ask = await serve(node, Peers(n2=WhooshCallStats(), n3=WhooshCallStats()))
     shown = await status(ask)
     assert shown.exit_code == 0 and "WHOOSH: none; set whoosh.legacy_url of every node" in shown.output
 

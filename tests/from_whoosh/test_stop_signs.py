@@ -22,7 +22,7 @@ from swoosh.outcome import Accepted, Answer, Refused
 from swoosh.state import RolloutRegion
 from tests.from_whoosh.conftest import ATLAS, Pair
 from tests.helpers.common.running import running, turns
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Serve
 
 PERIOD = 10
@@ -201,10 +201,10 @@ async def test_only_a_node_with_a_whoosh_watches_for_stop_signs_and_counts_each_
     """The calls of a period are counted by the name of the start, so that a restart brings no old calls back."""
     clock, starts = ManualClock(), set()
     for url, watches in (("", []), ("http://whoosh.example", ["rollout"]), ("http://whoosh.example", ["rollout"])):
-        desk = Desk(clock=clock, whoosh=WhooshSettings(legacy_url=url))
-        await serve(desk)
-        assert [provider.name for provider in desk.plugins[0].providers] == watches
-        starts.add(desk.plugins[0].to_whoosh.calls.start)
+        node = UnreplicatedNode(clock=clock, whoosh=WhooshSettings(legacy_url=url))
+        await serve(node)
+        assert [provider.name for provider in node.plugins[0].providers] == watches
+        starts.add(node.plugins[0].to_whoosh.calls.start)
         clock.advance(1)
     assert len(starts) == 3
 

@@ -22,7 +22,7 @@ from swoosh.machine import Position
 from swoosh.outcome import Code, build_not_admitted_response, build_unknown_outcome_response
 from tests.from_whoosh.conftest import issue
 from tests.helpers.common.web import served
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.standins.issues import SECRET_KEYS, Issue, delivery
 from tests.helpers.standins.whoosh import whoosh
 from tests.http.conftest import Caller, Serve
@@ -80,23 +80,23 @@ async def legacy() -> AsyncIterator[Legacy]:
             yield made
 
 
-def replacing(url: str, **routes: str) -> Desk:
+def replacing(url: str, **routes: str) -> UnreplicatedNode:
     """A node that replaces the WHOOSH at ``url``, and is licensed."""
-    desk = Desk(
+    node = UnreplicatedNode(
         whoosh=WhooshSettings(
             legacy_url=url, access=BearerAccessConfig(anonymous=frozenset({"service", "agent", "developer"}))
         )
     )
-    desk.outbound_rules = type(desk.outbound_rules)(desk.clock, [url.removeprefix("http://")])
-    desk.outbound_rules.closed = lambda project: None
+    node.outbound_rules = type(node.outbound_rules)(node.clock, [url.removeprefix("http://")])
+    node.outbound_rules.closed = lambda project: None
     for part, route in routes.items():
-        desk.does("@cluster", "FLAG_SET", {"name": f"route.{part}", "value": route}, by="admin")
-    return desk
+        node.does("@cluster", "FLAG_SET", {"name": f"route.{part}", "value": route}, by="admin")
+    return node
 
 
-async def copies(desk: Desk) -> list[MirroredEvent]:
+async def copies(node: UnreplicatedNode) -> list[MirroredEvent]:
     """What was offered to the comparison since it was asked last."""
-    return list((await desk.plugins[0].mirror.drain_queue_into_batch()).events)
+    return list((await node.plugins[0].mirror.drain_queue_into_batch()).events)
 
 
 async def created(ask: Caller) -> str:
@@ -106,15 +106,15 @@ async def created(ask: Caller) -> str:
 
 
 async def test_each_part_is_answered_by_the_side_that_its_flag_names(legacy: Legacy, serve: Serve) -> None:
-    desk = replacing(legacy.url, council="legacy")
-    ask = await serve(desk)
-    assert (await created(ask), await copies(desk)) == ("whoosh", [])
+    node = replacing(legacy.url, council="legacy")
+    ask = await serve(node)
+    assert (await created(ask), await copies(node)) == ("whoosh", [])
     [(method, path, body, team)] = legacy.heard
     assert (method, path, team) == ("POST", "/api/v1/projects", "blue") and b"atlas" in body
-    desk.does("@cluster", "FLAG_SET", {"name": "route.council", "value": "shadow"}, by="admin")
+    node.does("@cluster", "FLAG_SET", {"name": "route.council", "value": "shadow"}, by="admin")
     assert await created(ask) == "whoosh"
-    assert [copy.request for copy in await copies(desk)] == ["POST /api/v1/projects"]
-    assert desk.machine.project("atlas") is None
+    assert [copy.request for copy in await copies(node)] == ["POST /api/v1/projects"]
+    assert node.machine.project("atlas") is None
 
 
 async def test_webhooks_that_whoosh_never_had_are_answered_here(legacy: Legacy, serve: Serve) -> None:
@@ -126,11 +126,11 @@ async def test_webhooks_that_whoosh_never_had_are_answered_here(legacy: Legacy, 
 
 
 async def test_what_swoosh_answers_whoosh_is_told(legacy: Legacy, serve: Serve) -> None:
-    desk = replacing(legacy.url)
-    ask = await serve(desk)
+    node = replacing(legacy.url)
+    ask = await serve(node)
     assert await created(ask) == "swoosh"
-    assert desk.machine.project("atlas") is not None
-    assert [each[:2] for each in legacy.heard] == [("POST", "/api/v1/projects")] and len(await copies(desk)) == 1
+    assert node.machine.project("atlas") is not None
+    assert [each[:2] for each in legacy.heard] == [("POST", "/api/v1/projects")] and len(await copies(node)) == 1
     assert (await ask.get("/api/v1/projects/atlas", checked=False)).body["id"] == "atlas"
     assert len(legacy.heard) == 1, "a read is not repeated"
 
@@ -151,22 +151,22 @@ async def test_whoosh_is_told_of_an_event_once_it_is_decided(
 ) -> None:
     monkeypatch.setattr(webhooks, "RETRY_INTERVAL_SECONDS", 0.01)
     monkeypatch.setattr(webhooks, "RESPONSE_TIMEOUT_SECONDS", 0.05)
-    desk = replacing(legacy.url)
-    desk.config.issues = IssueSettings(**SECRET_KEYS)
-    desk.begins("atlas", repository="https://gitea.example/chorus/atlas.git")
-    desk.unreadable = build_not_admitted_response(Code.NO_LEADER, "no leader is known")
+    node = replacing(legacy.url)
+    node.config.issues = IssueSettings(**SECRET_KEYS)
+    node.begins("atlas", repository="https://gitea.example/chorus/atlas.git")
+    node.unreadable = build_not_admitted_response(Code.NO_LEADER, "no leader is known")
     body, headers = delivery("gitea", Issue("gitea", "mona", "swoosh").opened())
-    reply = await (await serve(desk)).post("/webhooks/gitea", body, headers=headers)
+    reply = await (await serve(node)).post("/webhooks/gitea", body, headers=headers)
     assert (reply.status, legacy.heard) == (202, [])
-    desk.unreadable = None
-    await asyncio.gather(*desk.background)
+    node.unreadable = None
+    await asyncio.gather(*node.background)
     assert [each[:2] for each in legacy.heard] == [("POST", "/webhooks/gitea")]
 
 
 async def test_a_change_that_nobody_knows_of_counts_as_untold(legacy: Legacy, serve: Serve) -> None:
-    desk = replacing(legacy.url)
-    desk.instead = lambda items: [build_unknown_outcome_response("leadership was lost")] * len(items)
-    ask = await serve(desk)
+    node = replacing(legacy.url)
+    node.instead = lambda items: [build_unknown_outcome_response("leadership was lost")] * len(items)
+    ask = await serve(node)
     reply = await ask.post("/api/v1/projects", PROJECT, checked=False)
     assert (reply.body["code"], legacy.heard) == ("OUTCOME_UNKNOWN", [])
     assert (await ask.get("/rollout")).body["untold"] == 1
@@ -188,24 +188,24 @@ async def test_agents_do_not_wait_for_this_cluster_while_whoosh_answers(
     legacy: Legacy, serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(to_whoosh, "SYNC_TIMEOUT_SECONDS", 0.01)
-    desk = replacing(legacy.url, council="legacy")
-    monkeypatch.setattr(desk, "read", lambda *_: asyncio.Event().wait())  # there is no quorum
-    reply = await (await serve(desk)).post("/api/v1/agents/register", {"agent_id": "ada"}, checked=False)
+    node = replacing(legacy.url, council="legacy")
+    monkeypatch.setattr(node, "read", lambda *_: asyncio.Event().wait())  # there is no quorum
+    reply = await (await serve(node)).post("/api/v1/agents/register", {"agent_id": "ada"}, checked=False)
     assert reply.body["by"] == "whoosh"
 
 
 async def test_whoosh_is_told_its_own_ids(legacy: Legacy, serve: Serve) -> None:
     """Some names that WHOOSH gives its projects are no project ids, so SWOOSH makes one."""
-    desk = replacing(legacy.url, ingestion="shadow")
-    ask = await serve(desk)
+    node = replacing(legacy.url, ingestion="shadow")
+    ask = await serve(node)
     made = await ask.post("/api/v1/projects", {"name": "Atlas Three", "core_roles": ["lead"]}, checked=False)
     ours = made.body["project_id"]
-    assert ours.startswith("atlas-three-") and desk.machine.project(ours) is not None
+    assert ours.startswith("atlas-three-") and node.machine.project(ours) is not None
     await ask.post("/api/v1/tasks/ingest", {"project_id": ours, "issue": {"number": 7}}, checked=False)
     *_, listed, (_, path, body, _) = legacy.heard
     assert listed[1].startswith("/api/v1/projects?") and path == "/api/v1/tasks/ingest"
     assert json.loads(body)["project_id"] == "Atlas Three"
-    assert (await copies(desk))[-1].project == "Atlas Three"
+    assert (await copies(node))[-1].project == "Atlas Three"
     await ask.get(f"/api/v1/tasks/{ours}.7", checked=False)
     assert [path for _, path, _, _ in legacy.heard[-2:]] == ["/api/v1/tasks/ingest", "/api/v1/tasks/Atlas%20Three.7"]
 
@@ -224,13 +224,13 @@ async def test_calls_that_only_whoosh_can_answer_are_counted(legacy: Legacy, ser
 
 
 async def test_a_bypass_sends_everything_back_until_its_end(legacy: Legacy, serve: Serve) -> None:
-    desk = replacing(legacy.url)
-    ask = await serve(desk)
+    node = replacing(legacy.url)
+    ask = await serve(node)
     now_ms = time.time_ns() // 1_000_000
-    desk.does("@cluster", "FLAG_SET", {"name": "bypass", "value": "on", "expires_ms": now_ms + 60_000}, by="admin")
+    node.does("@cluster", "FLAG_SET", {"name": "bypass", "value": "on", "expires_ms": now_ms + 60_000}, by="admin")
     assert await created(ask) == "whoosh"
     assert (await ask.get("/rollout")).body["bypass_until_ms"] == now_ms + 60_000
-    desk.does("@cluster", "FLAG_SET", {"name": "bypass", "value": "off"}, by="admin")
+    node.does("@cluster", "FLAG_SET", {"name": "bypass", "value": "off"}, by="admin")
     assert await created(ask) == "swoosh"
 
 
@@ -250,23 +250,23 @@ async def test_headers_errors_and_streams_pass_as_they_are(legacy: Legacy, serve
 
 async def test_without_whoosh_the_caller_learns_whether_to_repeat(serve: Serve) -> None:
     """Nothing listens at the address, so nothing was sent. What SWOOSH answers itself is not affected."""
-    desk = replacing("http://127.0.0.1:9", council="legacy")
-    ask = await serve(desk)
+    node = replacing("http://127.0.0.1:9", council="legacy")
+    ask = await serve(node)
     reply = await ask.post("/api/v1/projects", PROJECT, checked=False)
     assert (reply.status, reply.body["admitted"]) == (503, False) and "WHOOSH cannot be reached" in reply.text
     calls = (await ask.get("/rollout")).body["calls"]
     assert (calls["answered"], calls["failed"]) == (1, 1)
-    desk.does("@cluster", "FLAG_SET", {"name": "route.council", "value": "swoosh"}, by="admin")
+    node.does("@cluster", "FLAG_SET", {"name": "route.council", "value": "swoosh"}, by="admin")
     assert await created(ask) == "swoosh"
     assert (await ask.get("/rollout")).body["untold"] == 1
 
 
 async def test_a_node_that_is_cut_off_goes_by_the_flags_on_its_disk(legacy: Legacy, serve: Serve) -> None:
-    desk = replacing(legacy.url, council="legacy")
-    desk.has_caught_up, desk.unready_reasons = False, ["no leader"]
-    ask = await serve(desk)
+    node = replacing(legacy.url, council="legacy")
+    node.has_caught_up, node.unready_reasons = False, ["no leader"]
+    ask = await serve(node)
     assert await created(ask) == "whoosh"
-    desk.machine.position = Position(0, 0, 0)
+    node.machine.position = Position(0, 0, 0)
     reply = await ask.get("/api/v1/projects/atlas", checked=False)
     assert (reply.status, reply.body["code"]) == (503, "COLD")
 
@@ -287,14 +287,14 @@ async def test_open_websockets_hold_up_no_other_call(legacy: Legacy, serve: Serv
 
 
 async def test_streams_end_with_the_license(legacy: Legacy, serve: Serve) -> None:
-    desk = replacing(legacy.url, council="legacy")
-    ask = await serve(desk)
+    node = replacing(legacy.url, council="legacy")
+    ask = await serve(node)
     async with (
         ask.session.ws_connect(ask.base + "/api/v1/teams/atlas/activity") as socket,
         ask.session.get(ask.base + "/api/v1/topology?follow") as stream,
     ):
         assert await stream.content.readline() == b"data: 1\n"
-        desk.outbound_rules.closed = lambda project: "license l is denied"
+        node.outbound_rules.closed = lambda project: "license l is denied"
         assert (await socket.receive()).type is WSMsgType.CLOSE
         with pytest.raises(ClientPayloadError):
             await stream.read()
@@ -302,10 +302,10 @@ async def test_streams_end_with_the_license(legacy: Legacy, serve: Serve) -> Non
 
 async def test_whoosh_is_told_of_work_on_an_issue_under_its_own_id(serve: Serve) -> None:
     async with whoosh() as theirs:
-        desk = replacing(theirs.url)
-        ask = await serve(desk)
+        node = replacing(theirs.url)
+        ask = await serve(node)
         await ask.post("/api/v1/projects", PROJECT)
-        desk.grant_license("atlas")
+        node.grant_license("atlas")
         for number in (7, 8):
             added = await ask.post("/api/v1/tasks/ingest", {"project_id": "atlas", "issue": issue(number)})
             for step in ("claim", "complete"):

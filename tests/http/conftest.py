@@ -16,7 +16,7 @@ from cluster.http.listener import HttpListener
 from cluster.http.request import ListenerLimits
 from docs.generate.openapi import read_openapi, render_openapi_json
 from tests.helpers.node.terminal import port_of
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 SPEC: dict[str, Any] = json.loads(render_openapi_json(read_openapi()))
 
@@ -112,17 +112,17 @@ Serve = Callable[..., Awaitable[Caller]]
 
 
 @pytest.fixture
-def desk() -> Desk:
-    return Desk()
+def node() -> UnreplicatedNode:
+    return UnreplicatedNode()
 
 
 @asynccontextmanager
 async def serving() -> AsyncIterator[Serve]:
-    """Serve desks on free ports, as `port_of` does."""
+    """Serve nodes on free ports, as `port_of` does."""
     async with AsyncExitStack() as stack:
 
-        async def start(desk: Desk, limits: ListenerLimits | None = None, **more: Any) -> Caller:
-            listener = await stack.enter_async_context(port_of(desk, limits, **more))
+        async def start(node: UnreplicatedNode, limits: ListenerLimits | None = None, **more: Any) -> Caller:
+            listener = await stack.enter_async_context(port_of(node, limits, **more))
             session = aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=20))
             return Caller(f"http://127.0.0.1:{listener.port}", await stack.enter_async_context(session), listener)
 
@@ -136,5 +136,5 @@ async def serve() -> AsyncIterator[Serve]:
 
 
 @pytest.fixture
-async def ask(desk: Desk, serve: Serve) -> Caller:
-    return await serve(desk)
+async def ask(node: UnreplicatedNode, serve: Serve) -> Caller:
+    return await serve(node)

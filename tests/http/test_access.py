@@ -22,7 +22,7 @@ from cluster.security import bearer_tokens
 from cluster.security.bearer_tokens import BearerAccessConfig, JwtProvider
 from cluster.security.permissions import Permission
 from cluster.security.secret_files import SecretString
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Caller, Reply, Serve
 
 CI, ADMIN, SEVEN = "ci-0123456789abcdef0123", "admin-0123456789abcdef01", "seven-0123456789abcdef01"
@@ -75,9 +75,9 @@ def whoosh(**more: Any) -> WhooshSettings:
 
 
 async def serve_probes(
-    serve: Serve, whoosh: WhooshSettings, routes: Iterable[web.RouteDef] = PROBES, **desk: Any
+    serve: Serve, whoosh: WhooshSettings, routes: Iterable[web.RouteDef] = PROBES, **node: Any
 ) -> Caller:
-    return await serve(Desk(whoosh=whoosh, **desk), routes=routes)
+    return await serve(UnreplicatedNode(whoosh=whoosh, **node), routes=routes)
 
 
 async def asked(ask: Caller, token: str = "", *, roles: str = "", method: str = "GET", **headers: str) -> Reply:
@@ -226,8 +226,8 @@ async def test_other_signature_headers_are_refused(serve: Serve, sent: dict[str,
 
 
 async def test_only_forged_webhooks_have_a_rate_limit(serve: Serve) -> None:
-    desk = {"gitea_secret": SecretString("between us"), "rate_per_minute": 2}
-    ask = await serve_probes(serve, whoosh(**desk), clock=ManualClock())
+    node = {"gitea_secret": SecretString("between us"), "rate_per_minute": 2}
+    ask = await serve_probes(serve, whoosh(**node), clock=ManualClock())
     forged, true = ({"X-Gitea-Signature": signature(secret)} for secret in ("x", "between us"))
     sent = [forged, forged, forged, true, true, true]
     answers = [await ask.post("/webhooks/gitea", BODY, checked=False, headers=each) for each in sent]

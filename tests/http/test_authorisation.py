@@ -29,7 +29,7 @@ from swoosh.state import Identity
 from tests.helpers.core.electors import message
 from tests.helpers.node.invited import ADMIN
 from tests.helpers.node.two_teams import ABSENT, OTHER, OWN, PLANTED, Credentials, TwoTeams, key_of
-from tests.helpers.node.unreplicated_node import CHART, KEYS, Desk, FakeShelf
+from tests.helpers.node.unreplicated_node import CHART, KEYS, FakeShelf, UnreplicatedNode
 
 CAUSES = {
     "anonymous": "need Authorization",
@@ -51,37 +51,37 @@ UNLIMITED = ("reader", "helper", "admin", "read token", "service token", "JWT")
 
 
 @pytest.fixture
-def desk(monkeypatch):
+def node(monkeypatch):
     """This node has no files, so its settings are a text that no limited caller may see."""
     monkeypatch.setattr("cluster.http.admin.build_settings_report", lambda _: SettingsReport({"a": PLANTED}, {}))
     return TwoTeams()
 
 
-def sign_fact(desk, key, kind, subject, body):
-    fact = desk.fact(kind, subject, body, seq=9) | {"provider": key.principal}
+def sign_fact(node, key, kind, subject, body):
+    fact = node.fact(kind, subject, body, seq=9) | {"provider": key.principal}
     del fact["signature"]
-    return key.sign_fact(fact, desk.cluster_id)
+    return key.sign_fact(fact, node.cluster_id)
 
 
-def sign_order(desk, key, name, **more):
-    order = {"order": name, "node": "n1", "hlc": desk.now_hlc(), "signer": key.principal, **more}
-    return key.sign_order(order, desk.cluster_id)
+def sign_order(node, key, name, **more):
+    order = {"order": name, "node": "n1", "hlc": node.now_hlc(), "signer": key.principal, **more}
+    return key.sign_order(order, node.cluster_id)
 
 
-def list_bodies(desk, key, path, project):
+def list_bodies(node, key, path, project):
     """What a caller may post to a route in order to see or change a project."""
     if path in ("/transition", "/transitions", "/hmmm/messages"):
         steps = [
-            desk.proposal(key, "TASKS_ADDED", {"tasks": [{"id": "two", "title": "Two"}]}, project),
-            desk.proposal(key, "CONTROL_RESUMED", {}, project),
-            desk.proposal(key, "NO_SUCH_STEP", {}, project),
+            node.proposal(key, "TASKS_ADDED", {"tasks": [{"id": "two", "title": "Two"}]}, project),
+            node.proposal(key, "CONTROL_RESUMED", {}, project),
+            node.proposal(key, "NO_SUCH_STEP", {}, project),
         ]
         unsigned = {name: value for name, value in steps[0].items() if name != "signature"}
-        ballot = {"cluster_id": desk.cluster_id, "project": project, "election": 1, "member_set_hash": desk.head()}
+        ballot = {"cluster_id": node.cluster_id, "project": project, "election": 1, "member_set_hash": node.head()}
         vote = ballot | {"vote": "approve", "voter": key.principal, "signature": key.sign_vote(**ballot)}
         return {
             "/transition": [*steps, unsigned, steps[0] | {"hlc": 1}],
-            "/transitions": [steps, key.sign_batch([unsigned], desk.cluster_id)],
+            "/transitions": [steps, key.sign_batch([unsigned], node.cluster_id)],
             "/hmmm/messages": [message(vote), message(steps[2], type=PROPOSAL_MESSAGE_TYPE)],
         }[path]
     if path == "/admin/facts":
@@ -91,28 +91,28 @@ def list_bodies(desk, key, path, project):
             ("agent", "whoosh:spy", {"name": "spy"}),
             ("capacity", "default", {"units_free": 0}),
             ("tool", "search", {"reachable": False, "version": "1"}),
-            ("finding", desk.head(), {"rule": "any", "severity": "high"}),
-            ("license", desk.cluster_id, {"license_id": "l", "status": "denied", "valid_until": 0}),
+            ("finding", node.head(), {"rule": "any", "severity": "high"}),
+            ("license", node.cluster_id, {"license_id": "l", "status": "denied", "valid_until": 0}),
         ]
-        return [[sign_fact(desk, key, *each) for each in facts]]
+        return [[sign_fact(node, key, *each) for each in facts]]
     if path == "/admin/identities":
-        return [desk.proposal(key, "IDENTITY_REVOKED", {"principal": key_of(f"{PLANTED}-agent").principal})]
+        return [node.proposal(key, "IDENTITY_REVOKED", {"principal": key_of(f"{PLANTED}-agent").principal})]
     if path == "/admin/settings":
-        return [desk.proposal(key, "SETTING_SET", {"name": "auto_rejoin", "value": True})]
+        return [node.proposal(key, "SETTING_SET", {"name": "auto_rejoin", "value": True})]
     if path == "/admin/flags":
-        return [desk.proposal(key, "FLAG_SET", {"name": "route.council", "value": "legacy"})]
+        return [node.proposal(key, "FLAG_SET", {"name": "route.council", "value": "legacy"})]
     if path == "/admin/members":
-        return [desk.proposal(key, "MEMBER_REJOINED", {"node": "n2", "incarnation": "ab" * 16})]
+        return [node.proposal(key, "MEMBER_REJOINED", {"node": "n2", "incarnation": "ab" * 16})]
     if path.startswith("/admin/"):
-        return [sign_order(desk, key, path.removeprefix("/admin/"))]
+        return [sign_order(node, key, path.removeprefix("/admin/"))]
     return [{"project_id": project, "agent_id": "spy", "role": "lead", "title": "Three"}]
 
 
-async def send_everything(ask, desk, caller, project, methods=None):
+async def send_everything(ask, node, caller, project, methods=None):
     """Call every route with each of its methods. Return each response's status, and all its headers and text."""
-    decisions = [json.loads(each)["dr_id"] for each in desk.store.iterate_decision_records(project or OTHER, 1, 1)]
+    decisions = [json.loads(each)["dr_id"] for each in node.store.iterate_decision_records(project or OTHER, 1, 1)]
     ids = {
-        "/decisions/": (decisions or [desk.head()])[0],
+        "/decisions/": (decisions or [node.head()])[0],
         "/transitions/": "PROJECT_CREATED:0",
         "/api/v1/tasks/": f"{project}.one",
     }
@@ -124,7 +124,7 @@ async def send_everything(ask, desk, caller, project, methods=None):
             continue
         path = re.sub(r"\{\w+\}", ids.get(template.partition("{")[0], project or "none"), template)
         query = queries.get(path, {}) | ({"project": project} if project and method != "POST" else {})
-        for number, body in enumerate(list_bodies(desk, caller.key, path, project) if method == "POST" else [None]):
+        for number, body in enumerate(list_bodies(node, caller.key, path, project) if method == "POST" else [None]):
             async with ask.session.request(
                 method, ask.base + path, params=query, json=body, headers=caller.headers
             ) as reply:
@@ -134,9 +134,9 @@ async def send_everything(ask, desk, caller, project, methods=None):
     return responses
 
 
-def what_the_other_project_depends_on(desk):
-    facts = {key: fact for key, fact in desk.machine.registry.facts.entries.items() if key != f"health/{OWN}"}
-    return desk.head(OTHER), desk.head(CLUSTER), facts, desk.raft.leader
+def what_the_other_project_depends_on(node):
+    facts = {key: fact for key, fact in node.machine.registry.facts.entries.items() if key != f"health/{OWN}"}
+    return node.head(OTHER), node.head(CLUSTER), facts, node.raft.leader
 
 
 @pytest.mark.parametrize(
@@ -146,21 +146,21 @@ def what_the_other_project_depends_on(desk):
         for kind in (*CAUSES, *LIMITED, *UNLIMITED)
     ],
 )
-async def test_every_route_keeps_every_kind_of_caller_to_its_projects(desk, ask, kind):
-    caller = desk.caller(kind)
-    desk.does(OTHER, "TASKS_ADDED", {"tasks": [{"id": "streamed", "title": PLANTED}]})
-    desk.plant_texts()
-    before, own_head = what_the_other_project_depends_on(desk), desk.head(OWN)
+async def test_every_route_keeps_every_kind_of_caller_to_its_projects(node, ask, kind):
+    caller = node.caller(kind)
+    node.does(OTHER, "TASKS_ADDED", {"tasks": [{"id": "streamed", "title": PLANTED}]})
+    node.plant_texts()
+    before, own_head = what_the_other_project_depends_on(node), node.head(OWN)
 
     for path in ("/state", "/projects", "/health", "/members", "/rejections") if kind in UNLIMITED else ():
         assert PLANTED in (await ask.get(f"{path}?project={OTHER}", headers=caller.headers, checked=False)).text, path
-    other, own = [await send_everything(ask, desk, caller, project) for project in (OTHER, OWN)]
+    other, own = [await send_everything(ask, node, caller, project) for project in (OTHER, OWN)]
     assert not [route for route, (status, _) in (*own.items(), *other.items()) if status == 500]
     assert (own["POST", "/admin/backup", 0][0] == 200) == (kind in ("admin", "backup"))
     if kind not in ("helper", "admin", "service token", "JWT"):
-        assert what_the_other_project_depends_on(desk) == before
+        assert what_the_other_project_depends_on(node) == before
     if kind in (*CAUSES, "reader", "limited reader", "read token"):
-        assert desk.head(OWN) == own_head
+        assert node.head(OWN) == own_head
     for path in ("/state", "/wal", "/watch", "/decisions/{id}", "/transitions/{key}", "/board", "/view/task"):
         assert (own["GET", path, 0][0] == 200) == (kind not in CAUSES), path
         assert (other["GET", path, 0][0] == 200) == (kind in UNLIMITED), path
@@ -169,12 +169,12 @@ async def test_every_route_keeps_every_kind_of_caller_to_its_projects(desk, ask,
 
     assert CAUSES.get(kind, f"may only read {OWN}") in other["GET", "/state", 0][1]
     for route, (_, text) in other.items():
-        assert PLANTED not in text and desk.head(OTHER) not in text, route
-    shared = [await send_everything(ask, desk, caller, project, ["GET"]) for project in (CLUSTER, "*", "")]
+        assert PLANTED not in text and node.head(OTHER) not in text, route
+    shared = [await send_everything(ask, node, caller, project, ["GET"]) for project in (CLUSTER, "*", "")]
     for responses in (own, *shared):
         for route, (_, text) in responses.items():
             assert PLANTED not in text and OTHER not in text, route
-    for route, (status, _) in (await send_everything(ask, desk, caller, ABSENT, ["GET", "POST"])).items():
+    for route, (status, _) in (await send_everything(ask, node, caller, ABSENT, ["GET", "POST"])).items():
         assert status == other[route][0], f"{route} shows whether a project exists"
 
 
@@ -184,7 +184,7 @@ async def test_a_route_that_declares_nothing_does_not_start():
 
     plugin = SimpleNamespace(add_to_web_app=lambda app: app.router.add_post("/forgotten", forgotten))
     with pytest.raises(UndeclaredRouteError, match="POST /forgotten"):
-        build_public_app(Desk(plugins=[plugin]), Metrics(CHART))
+        build_public_app(UnreplicatedNode(plugins=[plugin]), Metrics(CHART))
 
 
 @pytest.mark.parametrize("role", [*IDENTITY_ROLES, "registrar", "invitation"])
@@ -196,52 +196,52 @@ def test_a_key_reads_where_it_may_propose_or_vote(role):
     )
 
 
-async def test_a_limited_agent_keeps_its_presence_and_what_it_needs_of_the_cluster(desk, ask):
-    agent = desk.caller("limited agent")
-    desk.plant_texts()
-    presence = sign_fact(desk, agent.key, "agent", agent.key.principal, {"name": "surveyor"})
+async def test_a_limited_agent_keeps_its_presence_and_what_it_needs_of_the_cluster(node, ask):
+    agent = node.caller("limited agent")
+    node.plant_texts()
+    presence = sign_fact(node, agent.key, "agent", agent.key.principal, {"name": "surveyor"})
     assert (await ask.post("/admin/facts", presence)).status == 200
     assert (
-        PLANTED in (await ask.get("/state?project=@cluster", headers=desk.caller("admin").headers)).text
+        PLANTED in (await ask.get("/state?project=@cluster", headers=node.caller("admin").headers)).text
     )  # now cached
     async with Client(ask.base, token=agent.token) as client:
         registry, cluster = IdentityCache(client), await client.state(CLUSTER)
         await registry.refresh_if_changed()
         listed = await client.get("/projects")
-    assert (cluster.state_hash, cluster.projection["Chart"]["ChartHash"]) == (desk.head(CLUSTER), CHART.hash)
+    assert (cluster.state_hash, cluster.projection["Chart"]["ChartHash"]) == (node.head(CLUSTER), CHART.hash)
     assert PLANTED not in str(cluster) and KEYS["node"].principal in registry.identities
     assert list(registry.get_valid_certificates(agent.key.principal)) == [ADMIN.principal]
     assert ([each["project"] for each in listed["projects"]], listed["total"]) == ([OWN], 1)
 
 
-async def test_a_cached_response_is_not_shared_with_a_caller_who_sees_less(desk, ask):
+async def test_a_cached_response_is_not_shared_with_a_caller_who_sees_less(node, ask):
     for kind, is_shown in (("admin", True), ("colleague", False)):
-        reply = await ask.get("/projects", headers=desk.caller(kind).headers | {"Cache-Control": "max-age=2"})
+        reply = await ask.get("/projects", headers=node.caller(kind).headers | {"Cache-Control": "max-age=2"})
         assert (OTHER in reply.text) == is_shown
 
 
 @pytest.mark.parametrize("query", ["project=*", "project=@cluster&from=1"])
-async def test_a_shared_stream_has_only_the_callers_records(desk, ask, query):
-    desk.invite(f"{PLANTED}-banker", OTHER)
-    async with ask.session.get(f"{ask.base}/watch?{query}", headers=desk.caller("colleague").headers) as stream:
-        desk.plant_texts()
-        desk.register("newcomer", ["agent"], OWN)
+async def test_a_shared_stream_has_only_the_callers_records(node, ask, query):
+    node.invite(f"{PLANTED}-banker", OTHER)
+    async with ask.session.get(f"{ask.base}/watch?{query}", headers=node.caller("colleague").headers) as stream:
+        node.plant_texts()
+        node.register("newcomer", ["agent"], OWN)
         text = (await stream.content.readuntil(b"newcomer")).decode()
     assert PLANTED not in text and OTHER not in text
 
 
-async def test_a_key_that_another_node_has_just_registered_is_not_refused(desk, ask):
+async def test_a_key_that_another_node_has_just_registered_is_not_refused(node, ask):
     async def catch_up(*_, **__):
-        desk.register("newcomer", ["agent"], OWN)
+        node.register("newcomer", ["agent"], OWN)
 
-    desk.read = catch_up
+    node.read = catch_up
     assert (
-        await ask.get(f"/state?project={OWN}", headers=desk.credentials_of(key_of("newcomer")).headers)
+        await ask.get(f"/state?project={OWN}", headers=node.credentials_of(key_of("newcomer")).headers)
     ).status == 200
 
 
-async def test_a_token_outlives_a_restore(desk, ask):
-    desk.admission = AdmissionChecker(desk.machine, insecure=False, earlier=["before"])
+async def test_a_token_outlives_a_restore(node, ask):
+    node.admission = AdmissionChecker(node.machine, insecure=False, earlier=["before"])
     assert (
         await ask.get("/state", headers=Credentials(create_read_token(ADMIN, "before"), ADMIN).headers)
     ).status == 200
@@ -250,77 +250,77 @@ async def test_a_token_outlives_a_restore(desk, ask):
 # --- open streams -----------------------------------------------------------------------------------------------------
 
 
-def remove_service_tokens(desk, _):
-    desk.whoosh.access.tokens.clear()
+def remove_service_tokens(node, _):
+    node.whoosh.access.tokens.clear()
 
 
 WITHDRAWALS = {
     "revoked": ("colleague", TwoTeams.revoke),
-    "moved to another project": ("limited agent", lambda desk, _: desk.register("surveyor", ["agent"], OTHER)),
-    "limited": ("reader", lambda desk, _: desk.register("auditor", ["reader"], OWN)),
-    "key's token expires": ("helper", lambda desk, _: desk.clock.advance(300)),
-    "JWT expires": ("JWT", lambda desk, _: desk.clock.advance(90)),
-    "read token removed": ("read token", lambda desk, _: setattr(desk.config, "read_tokens", ("new",))),
+    "moved to another project": ("limited agent", lambda node, _: node.register("surveyor", ["agent"], OTHER)),
+    "limited": ("reader", lambda node, _: node.register("auditor", ["reader"], OWN)),
+    "key's token expires": ("helper", lambda node, _: node.clock.advance(300)),
+    "JWT expires": ("JWT", lambda node, _: node.clock.advance(90)),
+    "read token removed": ("read token", lambda node, _: setattr(node.config, "read_tokens", ("new",))),
     "service token removed": ("service token", remove_service_tokens),
-    "reads restricted": ("anonymous", lambda desk, _: setattr(desk.config, "read_tokens", ("new",))),
+    "reads restricted": ("anonymous", lambda node, _: setattr(node.config, "read_tokens", ("new",))),
 }
 
 
 @pytest.mark.parametrize("cause", WITHDRAWALS)
 async def test_a_stream_ends_when_its_access_is_withdrawn_and_others_go_on(serve, cause):
-    desk, (kind, withdraw) = TwoTeams(clock=ManualClock()), WITHDRAWALS[cause]
-    ask, caller = await serve(desk), desk.caller(kind)
+    node, (kind, withdraw) = TwoTeams(clock=ManualClock()), WITHDRAWALS[cause]
+    ask, caller = await serve(node), node.caller(kind)
     if kind == "anonymous":
-        desk.config.read_tokens = ()
+        node.config.read_tokens = ()
     async with (
         ask.session.get(f"{ask.base}/watch?project=*", headers=caller.headers) as withdrawn,
-        ask.session.get(f"{ask.base}/watch?project=*", headers=desk.credentials_of(ADMIN, 900).headers) as other,
+        ask.session.get(f"{ask.base}/watch?project=*", headers=node.credentials_of(ADMIN, 900).headers) as other,
     ):
         assert withdrawn.status == 200
-        withdraw(desk, caller)
-        desk.clock.advance(5)
+        withdraw(node, caller)
+        node.clock.advance(5)
         with pytest.raises(aiohttp.ClientPayloadError):
             await withdrawn.read()
-        desk.does(OWN, "TASKS_ADDED", {"tasks": [{"id": "later", "title": "Later"}]})
+        node.does(OWN, "TASKS_ADDED", {"tasks": [{"id": "later", "title": "Later"}]})
         assert (await other.content.readuntil(b"TASKS_ADDED")).endswith(b"TASKS_ADDED")
 
 
 async def test_a_websocket_ends_when_its_token_is_removed(serve):
-    desk = TwoTeams(clock=ManualClock())
-    ask, caller = await serve(desk), desk.caller("service token")
+    node = TwoTeams(clock=ManualClock())
+    ask, caller = await serve(node), node.caller("service token")
     async with ask.session.ws_connect(f"{ask.base}/api/v1/teams/{OWN}/activity", headers=caller.headers) as socket:
-        remove_service_tokens(desk, caller)
-        desk.clock.advance(RECHECK_SECONDS)
+        remove_service_tokens(node, caller)
+        node.clock.advance(RECHECK_SECONDS)
         assert (await socket.receive(10)).type is aiohttp.WSMsgType.CLOSED
 
 
 @pytest.mark.parametrize("how", sorted(WITHDRAWALS.keys() - {"limited"}))
 async def test_the_same_read_is_refused_as_soon_as_its_access_has_ended(serve, how):
-    desk, (kind, withdraw) = TwoTeams(clock=ManualClock()), WITHDRAWALS[how]
-    ask, caller = await serve(desk), desk.caller(kind)
+    node, (kind, withdraw) = TwoTeams(clock=ManualClock()), WITHDRAWALS[how]
+    ask, caller = await serve(node), node.caller(kind)
     if kind == "anonymous":
-        desk.config.read_tokens = ()
+        node.config.read_tokens = ()
 
     async def read():
         async with ask.session.get(f"{ask.base}/state?project={OWN}", headers=caller.headers) as response:
             return response.status
 
     assert [await read(), await read()] == [200, 200]
-    withdraw(desk, caller)
+    withdraw(node, caller)
     assert await read() in (401, 403)
 
 
-async def test_a_backup_breaks_off_when_its_key_is_revoked(desk, ask):
-    caller, has_begun = desk.caller("backup"), asyncio.Event()
+async def test_a_backup_breaks_off_when_its_key_is_revoked(node, ask):
+    caller, has_begun = node.caller("backup"), asyncio.Event()
 
     class SlowShelf(FakeShelf):
         async def read(self, *place):
             await has_begun.wait()
             return await super().read(*place)
 
-    desk.donor = SnapshotServer("n1", SlowShelf(), desk.clock)
-    async with ask.session.post(f"{ask.base}/admin/backup", json=sign_order(desk, caller.key, "backup")) as download:
-        desk.revoke(caller)
+    node.donor = SnapshotServer("n1", SlowShelf(), node.clock)
+    async with ask.session.post(f"{ask.base}/admin/backup", json=sign_order(node, caller.key, "backup")) as download:
+        node.revoke(caller)
         has_begun.set()
         with pytest.raises(aiohttp.ClientPayloadError):
             await download.read()

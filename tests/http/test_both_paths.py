@@ -26,21 +26,21 @@ from swoosh import canonical, limits, signing
 from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.node.fast_path import record_fast_requests
 from tests.helpers.node.terminal import port_of
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 pytestmark = pytest.mark.slow
 
 OPEN = WhooshSettings(access=BearerAccessConfig(anonymous=frozenset({"service", "agent"})))
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 BODIES = {
-    "new": lambda desk: canonical.encode(desk.created(f"p{desk.machine.position.index}")),
-    "repeated": lambda desk: canonical.encode(desk.created("gemini", hlc=desk.first_hlc)),
-    "stale": lambda desk: canonical.encode(desk.created("apollo", idem_key="k", current_state_hash="genesis")),
-    "forged": lambda desk: canonical.encode(desk.created("gemini") | {"idem_key": "forged"}),
-    "stranger": lambda desk: canonical.encode(desk.created("gemini", by="stranger")),
-    "no right": lambda desk: canonical.encode(desk.created("gemini", by="provider")),
-    "secret": lambda desk: canonical.encode(desk.created("mercury", window_id="ghp_" + "a1" * 18)),
-    "largest": lambda desk: canonical.encode(desk.created("saturn")).ljust(limits.BODY_BYTES_MAX),
+    "new": lambda node: canonical.encode(node.created(f"p{node.machine.position.index}")),
+    "repeated": lambda node: canonical.encode(node.created("gemini", hlc=node.first_hlc)),
+    "stale": lambda node: canonical.encode(node.created("apollo", idem_key="k", current_state_hash="genesis")),
+    "forged": lambda node: canonical.encode(node.created("gemini") | {"idem_key": "forged"}),
+    "stranger": lambda node: canonical.encode(node.created("gemini", by="stranger")),
+    "no right": lambda node: canonical.encode(node.created("gemini", by="provider")),
+    "secret": lambda node: canonical.encode(node.created("mercury", window_id="ghp_" + "a1" * 18)),
+    "largest": lambda node: canonical.encode(node.created("saturn")).ljust(limits.BODY_BYTES_MAX),
     "oversized": lambda _: b" " * (limits.BODY_BYTES_MAX + 1),
     "no proposal": lambda _: b'{"project": "apollo"}',
     "issue": lambda _: b'{"project_id": "apollo", "number": 1, "title": "Land", "agent_id": "ada"}',
@@ -95,11 +95,11 @@ class Request:
     cut: int | None
     is_completed: bool
 
-    def is_for_the_fast_path(self, desk):
+    def is_for_the_fast_path(self, node):
         if self.body == "oversized":
             return False
         ids = [header for header in self.headers if header.startswith(b"x-request-id")]
-        if self.route == PROPOSAL and (self.query or not desk.has_caught_up or REFUSABLE_HEADERS & {*self.headers}):
+        if self.route == PROPOSAL and (self.query or not node.has_caught_up or REFUSABLE_HEADERS & {*self.headers}):
             return False
         return not self.odd_headers and self.damage is None and self.cut is None and ids in ([], [REQUEST_ID])
 
@@ -107,8 +107,8 @@ class Request:
     def may_be_incomplete(self):
         return self.damage is not None or (self.cut is not None and not self.is_completed)
 
-    def segments(self, desk):
-        body = BODIES[self.body](desk) if self.route.startswith(b"POST") else b""
+    def segments(self, node):
+        body = BODIES[self.body](node) if self.route.startswith(b"POST") else b""
         line = self.route + (b"?" + b"&".join(self.query) if self.query else b"") + b" HTTP/1.1"
         lines = [line, *self.headers, *self.odd_headers, b"Content-Length: %d" % len(body), b"", body]
         data = bytearray(b"\r\n".join(lines))
@@ -171,9 +171,9 @@ async def run_what_is_ready(clock):
         clock.advance(0)
 
 
-async def exchange(port, desk, request):
+async def exchange(port, node, request):
     """The head and body of the response, and whether the node has closed the connection."""
-    clock, received = desk.clock, bytearray()
+    clock, received = node.clock, bytearray()
     protocol = port._create_time_limited_connection()
     connection = Connection(asyncio.get_running_loop().create_future())
     connection.receive = received.extend
@@ -181,7 +181,7 @@ async def exchange(port, desk, request):
     protocol.connection_made(connection)
     if request.may_be_incomplete:
         clock.advance(1.0)  # refills the buckets: the fast path charges a moment later, after its wait for the body
-    for segment in request.segments(desk):
+    for segment in request.segments(node):
         protocol.data_received(segment)
         await run_what_is_ready(clock)
     for seconds in (listener.BODY_WAIT_SECONDS, ListenerLimits().body, ListenerLimits().answer):
@@ -194,11 +194,11 @@ async def exchange(port, desk, request):
     return sorted(head.split(b"\r\n")), body, is_closed
 
 
-async def observe(node, sent, *, has_fast_path):
+async def observe(options, sent, *, has_fast_path):
     """Everything that a node answers, verifies, charges, counts and logs for these requests."""
-    desk, seen = Desk(clock=ManualClock(), **node), []
-    desk.first_hlc = desk.now_hlc()
-    desk.begins("apollo")
+    node, seen = UnreplicatedNode(clock=ManualClock(), **options), []
+    node.first_hlc = node.now_hlc()
+    node.begins("apollo")
     with pytest.MonkeyPatch.context() as patch, capture_logs() as logged:
         take = TokenBuckets.take_tokens_or_get_wait_seconds
         patch.setattr(
@@ -215,14 +215,14 @@ async def observe(node, sent, *, has_fast_path):
         patch.setattr(listener, "LINGER_SECONDS", listener.DISABLED_TIMEOUT_SECONDS)
         if not has_fast_path:
             patch.setattr(listener, "parse_request_head", lambda _: None)
-        async with port_of(desk) as port:
+        async with port_of(node) as port:
             fast = record_fast_requests(port, patch)
             for request in sent:
                 before = len(fast)
-                seen.append(await exchange(port, desk, request))
-                if request.is_for_the_fast_path(desk):
+                seen.append(await exchange(port, node, request))
+                if request.is_for_the_fast_path(node):
                     assert len(fast) - before == has_fast_path
-    return seen, logged, desk.machine.position.index
+    return seen, logged, node.machine.position.index
 
 
 def proposal(body, *further, query=(), odd=(), cut=None):
@@ -241,14 +241,14 @@ def proposal(body, *further, query=(), odd=(), cut=None):
     ],
 )
 def test_both_paths_treat_each_kind_of_proposal_alike(sent):
-    node = {"trusted_proxies": ("192.0.2.0/24",), "hosts": frozenset({"localhost"})}
-    fast, slow = (asyncio.run(observe(node, sent, has_fast_path=each)) for each in (True, False))
+    options = {"trusted_proxies": ("192.0.2.0/24",), "hosts": frozenset({"localhost"})}
+    fast, slow = (asyncio.run(observe(options, sent, has_fast_path=each)) for each in (True, False))
     assert fast == slow
 
 
 @settings(max_examples=30, deadline=None)
 @example({"whoosh": OPEN}, [Request(each, [], [b"Host: a"], "issue", [], None, None, True) for each in TASK_ROUTES])
 @given(nodes, st.lists(requests, min_size=4, max_size=12))
-def test_both_paths_give_the_same_answers_and_charge_the_same(node, sent):
-    fast, slow = (asyncio.run(observe(node, sent, has_fast_path=each)) for each in (True, False))
+def test_both_paths_give_the_same_answers_and_charge_the_same(options, sent):
+    fast, slow = (asyncio.run(observe(options, sent, has_fast_path=each)) for each in (True, False))
     assert fast == slow

@@ -9,7 +9,7 @@ from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig
 from tests.helpers.common.secrets import CANARY
 from tests.helpers.core.charts import released_chart
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
 FILE = {"scribe": RoleProfile("scribe", "Scribe", "Writes it down", capabilities=("prose",))}
 SURVEYOR = {"role_name": "surveyor", "agent_name": "Surveyor", "required_skills": ["gis"], "description": "Reads maps"}
@@ -24,27 +24,29 @@ ASKED = {
 
 
 @pytest.fixture
-def desk():
-    return Desk(whoosh=WhooshSettings(access=BearerAccessConfig(anonymous=frozenset({"admin"})), profiles=FILE))
+def node():
+    return UnreplicatedNode(
+        whoosh=WhooshSettings(access=BearerAccessConfig(anonymous=frozenset({"admin"})), profiles=FILE)
+    )
 
 
-def offer(desk):
+def offer(node):
     """Open the election as the leader does, and return what it sends to agents."""
-    desk.grant_license("c1")
-    meta = desk.machine.project("c1").regions.meta
-    inputs = build_council_inputs(desk.machine.registry, meta.planned_roles, meta.formation)
+    node.grant_license("c1")
+    meta = node.machine.project("c1").regions.meta
+    inputs = build_council_inputs(node.machine.registry, meta.planned_roles, meta.formation)
     electors = {"electorate": [KEYS[name].principal for name in ("ed", "eli", "eva")], "threshold": 2}
-    desk.does("c1", "COUNCIL_PROFILES_LOADED", inputs | electors, by="node")
-    project = desk.machine.project("c1")
+    node.does("c1", "COUNCIL_PROFILES_LOADED", inputs | electors, by="node")
+    project = node.machine.project("c1")
     return build_council_offer(FormingCouncil(project, project.regions, ()), FILE)
 
 
 @pytest.mark.parametrize("route", ["projects", "opportunities/council"])
-async def test_the_name_and_the_roles_come_back_as_they_were_asked_for(desk, serve, route):
-    ask = await serve(desk)
+async def test_the_name_and_the_roles_come_back_as_they_were_asked_for(node, serve, route):
+    ask = await serve(node)
     made = await ask.post(f"/api/v1/{route}", ASKED)
     assert made.status == 201 and "warnings" not in made.body
-    for shown in (offer(desk), (await ask.get("/api/v1/councils/c1")).body):
+    for shown in (offer(node), (await ask.get("/api/v1/councils/c1")).body):
         assert shown["project_name"] == "Atlas Three"
         assert SURVEYOR.items() <= shown["core_roles"][0].items()
         [scribe] = shown["optional_roles"]
@@ -70,17 +72,17 @@ def many(**role):
         (many(description="x" * 3800), "only the name of r16 is kept"),
     ],
 )
-async def test_what_cannot_be_stored_is_left_out_with_a_warning(desk, serve, changes, warning):
-    made = await (await serve(desk)).post("/api/v1/opportunities/council", ASKED | changes)
+async def test_what_cannot_be_stored_is_left_out_with_a_warning(node, serve, changes, warning):
+    made = await (await serve(node)).post("/api/v1/opportunities/council", ASKED | changes)
     assert made.status == 201 and made.body["warnings"][0].startswith(warning)
-    offered = offer(desk)
+    offered = offer(node)
     assert offered["core_roles"][0]["required_skills"][0] == "gis"
     assert CANARY not in str((made.body, offered))
 
 
-async def test_an_older_statechart_still_takes_the_request(desk, serve, monkeypatch):
+async def test_an_older_statechart_still_takes_the_request(node, serve, monkeypatch):
     monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", released_chart(5))
-    old = Desk(whoosh=desk.whoosh)
+    old = UnreplicatedNode(whoosh=node.whoosh)
     made = await (await serve(old)).post("/api/v1/opportunities/council", ASKED)
     assert made.status == 201 and "swoosh upgrade activate" in made.body["warnings"][0]
     assert offer(old)["project_name"] == "c1"

@@ -11,7 +11,7 @@ from cluster.runtime.exits import ExitCode
 from swoosh.entry import Item
 from swoosh.errors import CorruptDataError
 from swoosh.outcome import Answer
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Caller
 
 
@@ -30,14 +30,14 @@ def codes() -> Iterator[list[ExitCode]]:
 
 
 async def test_a_damaged_row_stops_the_node_even_if_only_a_header_needs_it(
-    desk: Desk, ask: Caller, codes: list[ExitCode], monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, codes: list[ExitCode], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Every answer has the project's state hash in a header, even if its body does not need the project."""
 
     def project(project_id: str) -> None:
         raise CorruptDataError("a row of project fails its checksum")
 
-    monkeypatch.setattr(desk.machine, "read_outline", project)
+    monkeypatch.setattr(node.machine, "read_outline", project)
     with pytest.raises(aiohttp.ClientError):
         await ask.get("/health/live")
     assert set(codes) == {ExitCode.DAMAGED}
@@ -49,12 +49,17 @@ FATAL = [(MemoryError(), ExitCode.MEMORY), (CorruptDataError("a row of wal fails
 
 @pytest.mark.parametrize(("error", "code"), FATAL)
 async def test_a_read_stops_the_node_if_it_must_not_go_on(
-    desk: Desk, ask: Caller, codes: list[ExitCode], monkeypatch: pytest.MonkeyPatch, error: Exception, code: ExitCode
+    node: UnreplicatedNode,
+    ask: Caller,
+    codes: list[ExitCode],
+    monkeypatch: pytest.MonkeyPatch,
+    error: Exception,
+    code: ExitCode,
 ) -> None:
     def wal(project: str, from_seq: int, limit: int) -> Iterator[bytes]:
         raise error
 
-    monkeypatch.setattr(desk.store, "wal", wal)
+    monkeypatch.setattr(node.store, "wal", wal)
     with pytest.raises(aiohttp.ClientError):
         await ask.get("/wal")
     assert set(codes) == {code}
@@ -62,13 +67,13 @@ async def test_a_read_stops_the_node_if_it_must_not_go_on(
 
 @pytest.mark.parametrize(("error", "code"), FATAL)
 async def test_a_proposal_stops_the_node_for_the_same_reasons(
-    desk: Desk, ask: Caller, codes: list[ExitCode], error: Exception, code: ExitCode
+    node: UnreplicatedNode, ask: Caller, codes: list[ExitCode], error: Exception, code: ExitCode
 ) -> None:
     def submit(items: Sequence[Item]) -> list[Answer]:
         raise error
 
-    desk.instead = submit
-    asked = asyncio.ensure_future(ask.post("/transition", desk.created("apollo")))
+    node.instead = submit
+    asked = asyncio.ensure_future(ask.post("/transition", node.created("apollo")))
     async with asyncio.timeout(20):
         while not codes:
             await asyncio.sleep(0)
@@ -77,10 +82,12 @@ async def test_a_proposal_stops_the_node_for_the_same_reasons(
 
 
 @pytest.mark.slow
-async def test_a_bug_while_reading_is_a_500(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_bug_while_reading_is_a_500(
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def wal(project: str, from_seq: int, limit: int) -> Iterator[bytes]:
         raise RuntimeError("secret detail")
 
-    monkeypatch.setattr(desk.store, "wal", wal)
+    monkeypatch.setattr(node.store, "wal", wal)
     reply = await ask.get("/wal")
     assert (reply.status, reply.body["code"]) == (500, "INTERNAL") and "secret detail" not in reply.text

@@ -5,7 +5,7 @@ import pytest
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig
 from tests.helpers.common.secrets import CANARY
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 AT = "http://127.0.1.1:9000"
 
@@ -23,7 +23,9 @@ AT = "http://127.0.1.1:9000"
 )
 async def test_a_claim_records_the_agent_with_its_endpoint_if_that_is_usable(serve, discover, endpoint, stored):
     ask = await serve(
-        Desk(whoosh=WhooshSettings(access=BearerAccessConfig(anonymous=frozenset({"agent"})), discover=discover))
+        UnreplicatedNode(
+            whoosh=WhooshSettings(access=BearerAccessConfig(anonymous=frozenset({"agent"})), discover=discover)
+        )
     )
     await ask.post("/api/v1/councils/atlas/claims", {"agent_id": "ada", "role_name": "lead", "endpoint": endpoint})
     [agent] = (await ask.get("/api/v1/agents")).body["agents"]

@@ -4,22 +4,22 @@ import pytest
 
 from swoosh.client import Client, Key
 from tests.helpers.node.terminal import listening
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
 HASH = "sha256-" + "a" * 64
 HASHES = dict.fromkeys(("content_hash", "member_set_hash", "environment_hash"), HASH)
 PHASES = [{"class": name, "from_ms": 0, "to_ms": 86_400_000} for name in ("plan", "work", "review", "reverb")]
 
 
-async def refusal(serve, desk, transition, **inputs):
-    draft = desk.draft(transition, "key", by="operator", project="atlas", inputs=inputs)
-    return (await (await serve(desk))("POST", "/transition", desk.signed(draft, "operator"))).body
+async def refusal(serve, node, transition, **inputs):
+    draft = node.draft(transition, "key", by="operator", project="atlas", inputs=inputs)
+    return (await (await serve(node))("POST", "/transition", node.signed(draft, "operator"))).body
 
 
 def licensed(**settings):
-    desk = Desk(settings=settings)
-    desk.begins("atlas")
-    return desk
+    node = UnreplicatedNode(settings=settings)
+    node.begins("atlas")
+    return node
 
 
 async def test_a_wrong_shape_gets_the_expected_one(serve):
@@ -34,12 +34,12 @@ async def test_a_wrong_phase_names_the_next_step(serve):
 
 @pytest.mark.parametrize(("source", "window"), [("always_open", "cycle-1"), ("tidal", "tidal:0")])
 async def test_an_open_window_is_named_and_the_sdk_fills_it_in(serve, source, window):
-    tide = {"origin_ms": Desk().clock.wall_us() // 1000 - 1_000, "period_ms": 86_400_000, "phases": PHASES}
-    desk = licensed(window_source=source, tidal_schedule=tide)
-    body = await refusal(serve, desk, "EXECUTION_BEGUN", **HASHES)
+    tide = {"origin_ms": UnreplicatedNode().clock.wall_us() // 1000 - 1_000, "period_ms": 86_400_000, "phases": PHASES}
+    node = licensed(window_source=source, tidal_schedule=tide)
+    body = await refusal(serve, node, "EXECUTION_BEGUN", **HASHES)
     assert (body["failing_guard"], body["window_id"]) == ("window_open", window)
     assert window in body["help"] and "Wait" not in body["help"]
-    async with listening(desk) as url, Client(url, key=Key(KEYS["operator"].private)) as client:
+    async with listening(node) as url, Client(url, key=Key(KEYS["operator"].private)) as client:
         filled = await client.propose("EXECUTION_BEGUN", project="atlas", inputs=HASHES)
         given = await client.propose("EXECUTION_BEGUN", project="atlas", inputs=HASHES, window_id="mine")
     assert filled.failing_guard == "regions_ready"
@@ -56,8 +56,8 @@ async def test_an_open_window_is_named_and_the_sdk_fills_it_in(serve, source, wi
     ],
 )
 async def test_a_fact_that_can_have_no_effect_says_so(serve, kind, body, subject, expected):
-    desk = licensed()
-    ask = await serve(desk)
-    assert expected in (await ask("POST", "/admin/facts", desk.fact(kind, "ada", body))).body["warning"]
-    right = (await ask("POST", "/admin/facts", desk.fact(kind, subject, body))).body
+    node = licensed()
+    ask = await serve(node)
+    assert expected in (await ask("POST", "/admin/facts", node.fact(kind, "ada", body))).body["warning"]
+    right = (await ask("POST", "/admin/facts", node.fact(kind, subject, body))).body
     assert right["success"] and "warning" not in right

@@ -21,7 +21,7 @@ from cluster.telemetry.metrics import Metrics
 from swoosh import limits
 from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.node.fast_path import record_fast_requests, use_the_sdk
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Caller, Serve
 from tests.http.raw_requests import ORDINARY, PROPOSAL, Line, request
 
@@ -44,19 +44,19 @@ async def both_paths(line: Line, ordinary: bytes, slow: bytes) -> tuple[dict[str
 @pytest.mark.parametrize("settings", [{}, {"read_tokens": ("sesame",), "trusted_proxies": ("127.0.0.1",)}])
 async def test_the_requests_of_the_sdk_take_the_fast_path(serve, monkeypatch, settings):
     monkeypatch.setattr(listener, "BODY_WAIT_SECONDS", 60.0)  # however busy this machine is
-    desk = Desk(**settings)
-    ask = await serve(desk)
+    node = UnreplicatedNode(**settings)
+    ask = await serve(node)
     fast = record_fast_requests(ask.listener, monkeypatch)
-    sent = await use_the_sdk(desk, ask.base, "sesame" if settings else None)
+    sent = await use_the_sdk(node, ask.base, "sesame" if settings else None)
     assert [(head.message.method, head.message.url.path) for head in fast] == sent
 
 
 async def test_a_body_that_comes_after_its_head_takes_the_fast_path_unless_it_is_late(serve, monkeypatch):
-    desk = Desk(clock=(clock := ManualClock()))
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=(clock := ManualClock()))
+    ask = await serve(node)
     async with Line(ask, monkeypatch) as line, asyncio.timeout(20):
         for name, delay, fast in (("soon", 0.0, 1), ("late", BODY_WAIT_SECONDS, 1), ("again", 0.0, 2)):
-            sent = request(desk.created(name))
+            sent = request(node.created(name))
             line.writer.write(sent[:-100])
             while not any(connection._incomplete for connection in ask.listener._connections):
                 await asyncio.sleep(0)
@@ -65,7 +65,7 @@ async def test_a_body_that_comes_after_its_head_takes_the_fast_path_unless_it_is
             assert (headers["status"], line.fast) == ("HTTP/1.1 200 OK", fast)
 
 
-async def test_a_large_state_is_sent_in_chunks(desk, ask, monkeypatch):
+async def test_a_large_state_is_sent_in_chunks(node, ask, monkeypatch):
     whole = await ask.get("/state?projection=Boot,Policy")
     monkeypatch.setattr(state, "SLICE_BYTES", 100)
     fast = record_fast_requests(ask.listener, monkeypatch)
@@ -75,13 +75,13 @@ async def test_a_large_state_is_sent_in_chunks(desk, ask, monkeypatch):
 
 
 @pytest.mark.parametrize("is_proposal", [False, True])
-async def test_the_next_request_waits_while_a_client_does_not_read(desk, ask, monkeypatch, is_proposal):
+async def test_the_next_request_waits_while_a_client_does_not_read(node, ask, monkeypatch, is_proposal):
     """Otherwise its unread answers would fill this node's memory."""
     async with Line(ask, monkeypatch) as line, asyncio.timeout(20):
         await line.ask(READ + b"\r\n")
         [connection] = ask.listener._connections
         connection.pause_writing()
-        await line.ask(request(desk.created("apollo")) if is_proposal else READ + b"\r\n")
+        await line.ask(request(node.created("apollo")) if is_proposal else READ + b"\r\n")
         line.writer.write(READ + b"\r\n")
         while not connection._backlog:
             await asyncio.sleep(0)
@@ -91,19 +91,19 @@ async def test_the_next_request_waits_while_a_client_does_not_read(desk, ask, mo
         assert line.fast == 3
 
 
-async def test_an_accepted_proposal_needs_no_request_object_once_its_head_is_known(desk, ask, monkeypatch):
+async def test_an_accepted_proposal_needs_no_request_object_once_its_head_is_known(node, ask, monkeypatch):
     async with Line(ask, monkeypatch) as line:
-        await line.ask(request(desk.created("a"), ORDINARY + b"x-request-id: 1\r\n"))
+        await line.ask(request(node.created("a"), ORDINARY + b"x-request-id: 1\r\n"))
         monkeypatch.delattr(fast_path.FastPath, "_create_request")
-        headers, _ = await line.ask(request(desk.created("longer"), ORDINARY + b"x-request-id: 2\r\n"))
+        headers, _ = await line.ask(request(node.created("longer"), ORDINARY + b"x-request-id: 2\r\n"))
         assert (headers["status"], headers["x-request-id"], line.fast) == ("HTTP/1.1 200 OK", "2", 2)
 
 
-async def test_a_known_head_is_checked_again_after_a_reload(desk, ask, monkeypatch):
-    forged = request(desk.created("default") | {"idem_key": "forged"})
+async def test_a_known_head_is_checked_again_after_a_reload(node, ask, monkeypatch):
+    forged = request(node.created("default") | {"idem_key": "forged"})
     async with Line(ask, monkeypatch) as line:
-        assert (await line.ask(forged))[0]["x-swoosh-state-hash"] == desk.head()
-        desk.config = SimpleNamespace(**vars(desk.config) | {"hosts": frozenset({"localhost"})})
+        assert (await line.ask(forged))[0]["x-swoosh-state-hash"] == node.head()
+        node.config = SimpleNamespace(**vars(node.config) | {"hosts": frozenset({"localhost"})})
         assert (await line.ask(forged))[0]["x-swoosh-state-hash"] == ""
 
 
@@ -117,21 +117,21 @@ async def test_ever_new_heads_do_not_fill_the_memory(ask, monkeypatch):
 
 async def test_an_empty_line_after_a_body_starts_no_timeout(serve, monkeypatch):
     """Its 408 would be taken for the response to the next request."""
-    desk = Desk(clock=(clock := ManualClock()))
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=(clock := ManualClock()))
+    ask = await serve(node)
     async with Line(ask, monkeypatch) as line:
-        await line.ask(request(desk.created("apollo")))
+        await line.ask(request(node.created("apollo")))
         [connection] = ask.listener._connections
         connection.data_received(b"\r\n")
         clock.advance(ListenerLimits().head + 1)
-        headers, _ = await line.ask(request(desk.created("gemini")))
+        headers, _ = await line.ask(request(node.created("gemini")))
         assert (headers["status"], line.fast) == ("HTTP/1.1 200 OK", 2)
 
 
 @pytest.mark.parametrize("zeros", [2, 20, 5_000])
-async def test_a_length_may_begin_with_zeros(desk, ask, monkeypatch, zeros):
+async def test_a_length_may_begin_with_zeros(node, ask, monkeypatch, zeros):
     async with Line(ask, monkeypatch) as line:
-        headers, _ = await line.ask(request(desk.created("apollo")).replace(b"Length: ", b"Length: " + b"0" * zeros))
+        headers, _ = await line.ask(request(node.created("apollo")).replace(b"Length: ", b"Length: " + b"0" * zeros))
         assert headers["status"] == "HTTP/1.1 200 OK"
 
 
@@ -151,13 +151,13 @@ async def test_several_eager_coroutines_can_wait_for_one_future():
 
 
 async def test_an_overloaded_node_refuses_without_reading(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Late, so that callers who repeat it at once do not take its time from others."""
     monkeypatch.setattr(rate, "OVERLOAD_PAUSE_SECONDS", 0.05)
-    desk.crowded = build_not_admitted_response(Code.OVERLOADED, "2,000 wait")
+    node.crowded = build_not_admitted_response(Code.OVERLOADED, "2,000 wait")
     async with Line(ask, monkeypatch) as line:
-        unreadable, readable = {"neither": "signed", "nor": "a proposal"}, desk.created("apollo")
+        unreadable, readable = {"neither": "signed", "nor": "a proposal"}, node.created("apollo")
         began = time.monotonic()
         headers, body = await both_paths(line, request(unreadable), request(readable, SLOW))
         assert time.monotonic() - began >= 2 * rate.OVERLOAD_PAUSE_SECONDS
@@ -168,21 +168,21 @@ async def test_an_overloaded_node_refuses_without_reading(
 async def test_an_address_over_its_limit_is_refused_without_reading(
     serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    desk = Desk(clock=ManualClock(), rate_per_ip=1)
-    async with Line(await serve(desk), monkeypatch) as line:
-        await line.ask(request(desk.created("apollo")))
-        headers, _ = await both_paths(line, request({"no": "proposal"}), request(desk.created("gemini"), SLOW))
+    node = UnreplicatedNode(clock=ManualClock(), rate_per_ip=1)
+    async with Line(await serve(node), monkeypatch) as line:
+        await line.ask(request(node.created("apollo")))
+        headers, _ = await both_paths(line, request({"no": "proposal"}), request(node.created("gemini"), SLOW))
         assert headers["status"] == "HTTP/1.1 429 Too Many Requests"
 
 
 @pytest.mark.extended
 async def test_a_bug_is_answered_as_by_the_application(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def broken(*_: object, **__: object) -> Any:
         raise RuntimeError("secret detail")
 
-    created = desk.created("apollo")
+    created = node.created("apollo")
     async with Line(ask, monkeypatch) as line:
         await line.ask(request(created))
         monkeypatch.setattr(Metrics, "record_proposal_outcome", broken)
@@ -192,20 +192,20 @@ async def test_a_bug_is_answered_as_by_the_application(
 
 
 async def test_requests_that_come_together_are_answered_in_order(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with Line(ask, monkeypatch) as line:
-        first = request(desk.created("a"))
+        first = request(node.created("a"))
         line.writer.write(first)
         await asyncio.sleep(0)
-        line.writer.write(request(desk.created("b")) + b"GET /state?project=b HTTP/1.1\r\nHost: x\r\n\r\n")
+        line.writer.write(request(node.created("b")) + b"GET /state?project=b HTTP/1.1\r\nHost: x\r\n\r\n")
         for name in (b'"project":"a"', b'"project":"b"', b'"project":"b"'):
             headers, body = await line.answer()
             assert headers["status"] == "HTTP/1.1 200 OK" and name in body.replace(b" ", b"")
 
 
 async def test_a_request_that_comes_between_two_others_is_answered_after_them(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The first two come together, and the third when the first was answered and the second has not begun."""
     last, answered = [READ.replace(b"apollo", b"default") + b"\r\n"], TimeLimitedConnection.on_request_finished
@@ -223,19 +223,19 @@ async def test_a_request_that_comes_between_two_others_is_answered_after_them(
 
 
 async def test_a_stopping_node_ends_the_connection_with_the_answer(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    desk.stopping = True
+    node.stopping = True
     async with Line(ask, monkeypatch) as line:
-        headers, _ = await line.ask(request(desk.created("apollo")))
+        headers, _ = await line.ask(request(node.created("apollo")))
         assert line.fast == 1 and headers["connection"] == "close"
         assert await line.reader.read() == b""
 
 
 async def test_an_idle_connection_is_closed(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
-    desk = Desk()
-    async with Line(await serve(desk, ListenerLimits(idle=0.2)), monkeypatch) as line:
-        await line.ask(request(desk.created("apollo")))
+    node = UnreplicatedNode()
+    async with Line(await serve(node, ListenerLimits(idle=0.2)), monkeypatch) as line:
+        await line.ask(request(node.created("apollo")))
         async with asyncio.timeout(20):
             assert await line.reader.read() == b""
 

@@ -12,14 +12,14 @@ from cluster.proposals import batch_limit
 from cluster.runtime.clock import ManualClock
 from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.common.running import turns
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 NO_WAIT = {"Prefer": "wait=0"}
 
 
 @pytest.fixture
-def desk():
-    return Desk(clock=ManualClock())
+def node():
+    return UnreplicatedNode(clock=ManualClock())
 
 
 async def until(holds):
@@ -29,39 +29,39 @@ async def until(holds):
     await turns(10)
 
 
-def hold_submissions(desk, monkeypatch):
+def hold_submissions(node, monkeypatch):
     """Keep submitted items undecided until the event is set. Returns it, and the seconds that each one had left."""
-    decide, seconds, submit = asyncio.Event(), [], desk.submit
+    decide, seconds, submit = asyncio.Event(), [], node.submit
 
     async def held(items, deadline, **how):
-        seconds.append(deadline - desk.clock.monotonic())
+        seconds.append(deadline - node.clock.monotonic())
         await decide.wait()
         return await submit(items, deadline, **how)
 
-    monkeypatch.setattr(desk, "submit", held)
+    monkeypatch.setattr(node, "submit", held)
     return decide, seconds
 
 
-def note_batches(desk, monkeypatch):
+def note_batches(node, monkeypatch):
     """Returns a list that grows by one with each batch that reaches the limit."""
-    arrived, slot = [], desk.batch_limit.slot
-    monkeypatch.setattr(desk.batch_limit, "slot", lambda *given: arrived.append(given) or slot(*given))
+    arrived, slot = [], node.batch_limit.slot
+    monkeypatch.setattr(node.batch_limit, "slot", lambda *given: arrived.append(given) or slot(*given))
     return arrived
 
 
 @pytest.mark.parametrize("path", ["/transition", "/transitions"])
-async def test_a_step_with_no_wait_still_gets_time_to_be_decided(desk, ask, monkeypatch, path):
-    decide, seconds = hold_submissions(desk, monkeypatch)
+async def test_a_step_with_no_wait_still_gets_time_to_be_decided(node, ask, monkeypatch, path):
+    decide, seconds = hold_submissions(node, monkeypatch)
     decide.set()
-    step = desk.created("apollo")
+    step = node.created("apollo")
     reply = await ask.post(path, step if path == "/transition" else [step], headers=NO_WAIT)
-    assert reply.status == 200 and desk.head("apollo") in reply.text
+    assert reply.status == 200 and node.head("apollo") in reply.text
     assert seconds == [POST_WAIT_SECONDS_MIN]
 
 
-async def test_only_a_few_steps_at_a_time_get_the_short_wait_that_they_ask_for(desk, ask, monkeypatch):
-    decide, seconds = hold_submissions(desk, monkeypatch)
-    steps = [desk.created(f"p{number}") for number in range(SHORT_WAITS_MAX + 3)]
+async def test_only_a_few_steps_at_a_time_get_the_short_wait_that_they_ask_for(node, ask, monkeypatch):
+    decide, seconds = hold_submissions(node, monkeypatch)
+    steps = [node.created(f"p{number}") for number in range(SHORT_WAITS_MAX + 3)]
     sent = asyncio.gather(*(ask.post("/transition", step, headers=NO_WAIT) for step in steps[1:]))
     await until(lambda: len(seconds) == SHORT_WAITS_MAX + 2)
     decide.set()
@@ -72,20 +72,20 @@ async def test_only_a_few_steps_at_a_time_get_the_short_wait_that_they_ask_for(d
     ]
 
 
-async def test_no_wait_does_not_shorten_the_delay_of_a_refusal(desk, ask, monkeypatch):
-    desk.crowded, delays, sleep = build_not_admitted_response(Code.OVERLOADED, "many wait"), [], desk.clock.sleep
-    monkeypatch.setattr(desk.clock, "sleep", lambda seconds: delays.append(seconds) or sleep(0))
-    reply = await ask.post("/transition", desk.created("apollo"), headers=NO_WAIT)
+async def test_no_wait_does_not_shorten_the_delay_of_a_refusal(node, ask, monkeypatch):
+    node.crowded, delays, sleep = build_not_admitted_response(Code.OVERLOADED, "many wait"), [], node.clock.sleep
+    monkeypatch.setattr(node.clock, "sleep", lambda seconds: delays.append(seconds) or sleep(0))
+    reply = await ask.post("/transition", node.created("apollo"), headers=NO_WAIT)
     assert (reply.status, reply.body["code"], reply.body["admitted"]) == (503, "OVERLOADED", False)
     assert OVERLOAD_PAUSE_SECONDS in delays
 
 
-async def test_a_batch_counts_until_it_is_decided_even_if_its_caller_hangs_up(desk, ask, monkeypatch):
+async def test_a_batch_counts_until_it_is_decided_even_if_its_caller_hangs_up(node, ask, monkeypatch):
     monkeypatch.setattr(batch_limit, "RUNNING_BYTES_MAX", 1)
-    decide, submitted = hold_submissions(desk, monkeypatch)
-    arrived = note_batches(desk, monkeypatch)
+    decide, submitted = hold_submissions(node, monkeypatch)
+    arrived = note_batches(node, monkeypatch)
     for number in range(1, 6):
-        body = json.dumps([desk.created(f"p{number}")])
+        body = json.dumps([node.created(f"p{number}")])
         _, writer = await asyncio.open_connection("127.0.0.1", ask.listener.port)
         writer.write(f"POST /transitions HTTP/1.1\r\nHost: h\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
         await until(lambda number=number: len(arrived) == number)
@@ -93,20 +93,20 @@ async def test_a_batch_counts_until_it_is_decided_even_if_its_caller_hangs_up(de
         await writer.wait_closed()
     assert (await ask.get("/health/live")).status == 200 and len(submitted) == 1
     decide.set()
-    await until(lambda: desk.head("p5") != "genesis")
+    await until(lambda: node.head("p5") != "genesis")
 
 
-async def test_a_batch_that_waited_in_vain_is_told_what_to_do(desk, ask, monkeypatch):
+async def test_a_batch_that_waited_in_vain_is_told_what_to_do(node, ask, monkeypatch):
     monkeypatch.setattr(batch_limit, "RUNNING_BYTES_MAX", 1)
-    decide, _ = hold_submissions(desk, monkeypatch)
-    arrived = note_batches(desk, monkeypatch)
-    first = asyncio.ensure_future(ask.post("/transitions", [desk.created("first")]))
+    decide, _ = hold_submissions(node, monkeypatch)
+    arrived = note_batches(node, monkeypatch)
+    first = asyncio.ensure_future(ask.post("/transitions", [node.created("first")]))
     await until(lambda: arrived)
-    late = asyncio.ensure_future(ask.post("/transitions", [desk.created("late")], headers=NO_WAIT))
+    late = asyncio.ensure_future(ask.post("/transitions", [node.created("late")], headers=NO_WAIT))
     await until(lambda: len(arrived) == 2)
-    desk.clock.advance(POST_WAIT_SECONDS_MIN)
+    node.clock.advance(POST_WAIT_SECONDS_MIN)
     reply = await late
     assert (reply.status, reply.body["code"], reply.body["admitted"]) == (503, "OVERLOADED", False)
     assert "send fewer or smaller batches" in reply.text and "Retry-After" in reply.headers
     decide.set()
-    assert (await first).status == 200 and desk.head("late") == "genesis"
+    assert (await first).status == 200 and node.head("late") == "genesis"

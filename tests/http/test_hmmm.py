@@ -10,17 +10,17 @@ from cluster.providers.hmmm_votes import PROPOSAL_MESSAGE_TYPE
 from swoosh.outcome import build_unknown_outcome_response
 from swoosh.quorum import SubmittedVote
 from tests.helpers.core.electors import asked, cast, message
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 from tests.http.conftest import Caller
 
 
-def vote(desk: Desk, name: str, **changed: Any) -> SubmittedVote:
-    return cast(asked(desk.machine), desk.machine, KEYS[name].principal, KEYS[name].sign, **changed)
+def vote(node: UnreplicatedNode, name: str, **changed: Any) -> SubmittedVote:
+    return cast(asked(node.machine), node.machine, KEYS[name].principal, KEYS[name].sign, **changed)
 
 
-async def test_votes_are_counted_once_and_can_be_read(desk: Desk, ask: Caller) -> None:
-    desk.elect()
-    votes = [vote(desk, name) for name in ("ed", "eva")]
+async def test_votes_are_counted_once_and_can_be_read(node: UnreplicatedNode, ask: Caller) -> None:
+    node.elect()
+    votes = [vote(node, name) for name in ("ed", "eva")]
     replies = [await ask.post("/hmmm/messages", message(each)) for each in (*votes, votes[0])]
     assert [reply.status for reply in replies] == [200, 200, 200]
     assert [(each.body["became"], each.body["votes"], each.body["threshold"]) for each in replies] == [
@@ -33,22 +33,22 @@ async def test_votes_are_counted_once_and_can_be_read(desk: Desk, ask: Caller) -
     assert (tally.body["election"], tally.body["threshold"]) == (1, 2)
 
 
-async def test_the_signature_of_the_vote_counts_and_not_the_sender(desk: Desk, ask: Caller) -> None:
-    desk.elect()
-    as_another = message(vote(desk, "ed"), **{"from": "12D3KooWsomebody-else", "hop_count": 9})
+async def test_the_signature_of_the_vote_counts_and_not_the_sender(node: UnreplicatedNode, ask: Caller) -> None:
+    node.elect()
+    as_another = message(vote(node, "ed"), **{"from": "12D3KooWsomebody-else", "hop_count": 9})
     assert (await ask.post("/hmmm/messages", as_another)).body["became"] == "counted"
-    forged = cast(asked(desk.machine), desk.machine, KEYS["eva"].principal, KEYS["stranger"].sign)
+    forged = cast(asked(node.machine), node.machine, KEYS["eva"].principal, KEYS["stranger"].sign)
     reply = await ask.post("/hmmm/messages", message(forged))
     assert (reply.status, reply.body["code"]) == (401, "BAD_SIGNATURE")
 
 
-async def test_a_proposal_is_answered_as_on_its_own_route(desk: Desk, ask: Caller) -> None:
-    created = desk.created("apollo")
+async def test_a_proposal_is_answered_as_on_its_own_route(node: UnreplicatedNode, ask: Caller) -> None:
+    created = node.created("apollo")
     first = await ask.post("/hmmm/messages", message(created, type=PROPOSAL_MESSAGE_TYPE))
     assert first.status == 200 and first.body["transition"] == "PROJECT_CREATED" and not first.body["duplicate"]
-    changed = {**created, "hlc": desk.now_hlc(1)}
+    changed = {**created, "hlc": node.now_hlc(1)}
     unsigned = {name: value for name, value in created.items() if name != "signature"}
-    stale = desk.signed(desk.draft("CONTROL_PAUSED", "p:1", "operator", project="apollo") | {"transition": "NO_SUCH"})
+    stale = node.signed(node.draft("CONTROL_PAUSED", "p:1", "operator", project="apollo") | {"transition": "NO_SUCH"})
     for sent, status in ((created, 200), (changed, 401), (unsigned, 401), (stale, 400)):
         direct, carried = [
             await ask.post("/transition", sent),
@@ -73,21 +73,21 @@ async def test_a_proposal_is_answered_as_on_its_own_route(desk: Desk, ask: Calle
     ],
 )
 async def test_messages_between_agents_are_answered_as_ignored(
-    ask: Caller, desk: Desk, document: dict[str, Any]
+    ask: Caller, node: UnreplicatedNode, document: dict[str, Any]
 ) -> None:
-    before = desk.machine.position
+    before = node.machine.position
     reply = await ask.post("/hmmm/messages", document)
     assert (reply.status, reply.body["became"], reply.body["type"]) == (200, "ignored", document["type"])
     assert "swoosh.vote.v1" in reply.body["reason"]
-    assert desk.machine.position == before
+    assert node.machine.position == before
 
 
-async def test_without_a_leader_nothing_is_final(desk: Desk, ask: Caller) -> None:
-    desk.elect()
-    carried = message(vote(desk, "ed"))
-    desk.unreadable = build_unknown_outcome_response("n2, the leader, did not answer in time")
+async def test_without_a_leader_nothing_is_final(node: UnreplicatedNode, ask: Caller) -> None:
+    node.elect()
+    carried = message(vote(node, "ed"))
+    node.unreadable = build_unknown_outcome_response("n2, the leader, did not answer in time")
     replies = [await ask.post("/hmmm/messages", carried), await ask.get("/council/votes")]
     assert [reply.status for reply in replies] == [503, 503]
     assert replies[0].headers["Retry-After"]
-    desk.unreadable = None
+    node.unreadable = None
     assert (await ask.post("/hmmm/messages", carried)).body["became"] == "counted"

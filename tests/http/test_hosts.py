@@ -7,7 +7,7 @@ import pytest
 from cluster.config.file import HttpSection
 from cluster.http.hosts import is_disallowed_host
 from cluster.providers.issue_settings import IssueSettings
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.standins.issues import SECRET_KEYS, delivery
 from tests.http.conftest import SPEC
 from tests.http.raw_requests import Line, request
@@ -17,10 +17,10 @@ FOREIGN = {"Host": "site.example:8101"}
 
 
 @pytest.fixture
-def desk():
-    desk = Desk(hosts=HOSTS, issues=IssueSettings(**SECRET_KEYS))
-    desk.begins("apollo", repository="git@github.example:Chorus/atlas.git")
-    return desk
+def node():
+    node = UnreplicatedNode(hosts=HOSTS, issues=IssueSettings(**SECRET_KEYS))
+    node.begins("apollo", repository="git@github.example:Chorus/atlas.git")
+    return node
 
 
 def test_addresses_and_listed_names_are_admitted():
@@ -64,22 +64,22 @@ async def test_the_fast_path_checks_the_host(ask, monkeypatch):
 
 
 async def test_a_valid_token_is_enough(serve):
-    ask = await serve(Desk(hosts=HOSTS, read_tokens=("sesame",)))
+    ask = await serve(UnreplicatedNode(hosts=HOSTS, read_tokens=("sesame",)))
     for token, status in (("sesame", 200), ("barley", 403)):
         reply = await ask.get("/metrics", headers=FOREIGN | {"Authorization": f"Bearer {token}"}, checked=False)
         assert reply.status == status
 
 
-async def test_signed_proposals_and_webhooks_pass(desk, ask):
-    assert (await ask.post("/transition", desk.created("gemini"), headers=FOREIGN)).status == 200
+async def test_signed_proposals_and_webhooks_pass(node, ask):
+    assert (await ask.post("/transition", node.created("gemini"), headers=FOREIGN)).status == 200
     body, headers = delivery("github", {"zen": "hello"})
     assert (await ask.post("/webhooks/github", body, headers=headers | FOREIGN)).status < 300
     assert (await ask.post("/webhooks/github", body, headers=FOREIGN)).status == 401
 
 
-async def test_a_proposal_of_a_stranger_does_not_learn_whether_a_project_exists(desk, ask, monkeypatch):
+async def test_a_proposal_of_a_stranger_does_not_learn_whether_a_project_exists(node, ask, monkeypatch):
     async def answers(project):
-        signed = desk.created(project, by="stranger")
+        signed = node.created(project, by="stranger")
         unsigned = {name: value for name, value in signed.items() if name != "signature"}
         headers = b"Host: site.example\r\nContent-Type: application/json\r\n"
         async with Line(ask, monkeypatch) as line:

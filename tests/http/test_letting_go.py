@@ -8,7 +8,7 @@ import pytest
 from cluster.node.health import ServingAbility
 from swoosh.outcome import Code, build_not_admitted_response
 from tests.helpers.node.terminal import listening
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 
 @pytest.mark.slow
@@ -25,9 +25,9 @@ from tests.helpers.node.unreplicated_node import Desk
     ],
 )
 async def test_only_a_caller_that_is_better_off_elsewhere_is_let_go(path, ability, refusal, closes):
-    desk = Desk(serving_ability=ability)
-    desk.read = AsyncMock(return_value=refusal and build_not_admitted_response(refusal, "not now"))
-    async with listening(desk) as url, aiohttp.ClientSession(url) as http:
+    node = UnreplicatedNode(serving_ability=ability)
+    node.read = AsyncMock(return_value=refusal and build_not_admitted_response(refusal, "not now"))
+    async with listening(node) as url, aiohttp.ClientSession(url) as http:
         async with http.get(path) as answer:
             assert (answer.ok, answer.headers.get("Connection") == "close") == (refusal is None, closes)
         async with http.get("/health/ready") as probe:
@@ -35,9 +35,9 @@ async def test_only_a_caller_that_is_better_off_elsewhere_is_let_go(path, abilit
 
 
 async def test_its_streams_end():
-    desk = Desk()
-    async with listening(desk) as url, aiohttp.request("GET", f"{url}/watch?project=*") as stream:
-        desk.serving_ability = ServingAbility.UNABLE
-        for listener in desk.on_cannot_serve:
+    node = UnreplicatedNode()
+    async with listening(node) as url, aiohttp.request("GET", f"{url}/watch?project=*") as stream:
+        node.serving_ability = ServingAbility.UNABLE
+        for listener in node.on_cannot_serve:
             listener()
         assert b"resume at another" in await stream.read()

@@ -12,7 +12,7 @@ from cluster.http import listener
 from cluster.http.listener import HttpListener
 from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Serve
 
 DEADLINE = 20.0
@@ -79,9 +79,9 @@ Open = Callable[..., Awaitable[House]]
 async def open_house(serve: Serve) -> AsyncIterator[Open]:
     houses: list[House] = []
 
-    async def start(limits: ListenerLimits | None = None, desk: Desk | None = None) -> House:
+    async def start(limits: ListenerLimits | None = None, node: UnreplicatedNode | None = None) -> House:
         clock = ManualClock()
-        houses.append(House((await serve(desk or Desk(clock=clock), limits)).listener, clock))
+        houses.append(House((await serve(node or UnreplicatedNode(clock=clock), limits)).listener, clock))
         return houses[-1]
 
     yield start
@@ -105,9 +105,9 @@ async def test_a_connection_with_an_unfinished_head_is_closed(open_house: Open) 
 @pytest.mark.slow
 async def test_a_request_that_was_refused_as_too_slow_is_not_executed(open_house: Open) -> None:
     """The end of the head arrives while the process is paused, and the timeout ends at the same time."""
-    desk, limits = Desk(), ListenerLimits(head=0.2)
-    house = await open_house(limits, desk)
-    body = json.dumps(desk.created("apollo")).encode()
+    node, limits = UnreplicatedNode(), ListenerLimits(head=0.2)
+    house = await open_house(limits, node)
+    body = json.dumps(node.created("apollo")).encode()
     request = POST.replace(b"100", str(len(body)).encode()) + body
     caller = await house.dial()
     await caller.say(request[:30])
@@ -115,7 +115,7 @@ async def test_a_request_that_was_refused_as_too_slow_is_not_executed(open_house
     caller.writer.write(request[30:])
     time.sleep(2 * limits.head)
     assert b"TOO_SLOW" in await caller.end()
-    assert desk.machine.project("apollo") is None
+    assert node.machine.project("apollo") is None
 
 
 async def test_each_request_has_its_own_header_timeout(open_house: Open) -> None:

@@ -4,71 +4,71 @@ import pytest
 
 from cluster.providers.lenient import derive_artifact_hash
 from swoosh import limits
-from tests.helpers.node.council_node import CouncilDesk
+from tests.helpers.node.council_node import CouncilNode
 
 
 @pytest.fixture
-def desk():
-    return CouncilDesk.seated(council_review="optional", council_plan="brief")
+def node():
+    return CouncilNode.seated(council_review="optional", council_plan="brief")
 
 
 async def submit(ask, address="ucxl://map", agent="ada"):
     return await ask.post("/api/v1/teams/atlas/submissions", {"agent_id": agent, "ucxl_address": address})
 
 
-def accept(desk):
-    desk.clock.move_to("work")
-    desk.step("EXECUTION_APPROVED")
+def accept(node):
+    node.clock.move_to("work")
+    node.step("EXECUTION_APPROVED")
 
 
-def forward_and_end_cycle(desk):
-    desk.step("EXECUTION_SUBMISSION_FORWARDED", by="node")
-    desk.step("EXECUTION_NEXT_WINDOW")
-    return [(each.submitter, *each.artifacts) for each in desk.regions.execution.submissions]
+def forward_and_end_cycle(node):
+    node.step("EXECUTION_SUBMISSION_FORWARDED", by="node")
+    node.step("EXECUTION_NEXT_WINDOW")
+    return [(each.submitter, *each.artifacts) for each in node.regions.execution.submissions]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("first", range(3), ids=["PLAN", "WORK", "REVIEW"])
-async def test_a_result_is_submitted_once_however_often_it_is_repeated(desk, ask, first):
+async def test_a_result_is_submitted_once_however_often_it_is_repeated(node, ask, first):
     duplicates = []
     for phase, go_on in enumerate(
-        (lambda: desk.lock("index"), lambda: (desk.work(), desk.open_review()), lambda: accept(desk))
+        (lambda: node.lock("index"), lambda: (node.work(), node.open_review()), lambda: accept(node))
     ):
         if phase >= first:
             duplicates.append((await submit(ask)).body["duplicate"])
         go_on()
     assert duplicates == [False, True, True][: 3 - first] and (await submit(ask)).body["status"] == "accepted"
-    assert forward_and_end_cycle(desk) == [("whoosh:ada", derive_artifact_hash("ucxl://map"))]
-    assert (await submit(ask)).body["status"] == "submitted" and not desk.regions.execution.member_submissions
+    assert forward_and_end_cycle(node) == [("whoosh:ada", derive_artifact_hash("ucxl://map"))]
+    assert (await submit(ask)).body["status"] == "submitted" and not node.regions.execution.member_submissions
 
 
 @pytest.mark.parametrize("second", ["ucxl://map", "ucxl://better-map"])
-async def test_a_result_completes_its_roles_task_and_a_rejected_one_is_replaced(desk, ask, second):
-    desk.lock("role-architect")
+async def test_a_result_completes_its_roles_task_and_a_rejected_one_is_replaced(node, ask, second):
+    node.lock("role-architect")
     assert (await ask.get("/api/v1/tasks/atlas.role-architect")).body["description"].endswith("\n\na brief")
     await submit(ask)
-    desk.open_review()
-    desk.step(
+    node.open_review()
+    node.step(
         "EXECUTION_APPROVAL_RECORDED", {"verdict": "reject", "tasks": ["role-architect"], "reason": "no"}, agent="bo"
     )
-    desk.step("EXECUTION_REVIEW_REJECTED")
+    node.step("EXECUTION_REVIEW_REJECTED")
     assert (await submit(ask, second)).body["duplicate"] is False
-    desk.open_review()
-    accept(desk)
-    assert forward_and_end_cycle(desk) == [("whoosh:ada", derive_artifact_hash(second))]
+    node.open_review()
+    accept(node)
+    assert forward_and_end_cycle(node) == [("whoosh:ada", derive_artifact_hash(second))]
 
 
-async def test_in_reverb_a_result_is_submitted_at_once_or_kept_if_the_window_is_closed(desk, ask):
-    desk.lock("index")
-    desk.work()
-    desk.open_review()
-    accept(desk)
+async def test_in_reverb_a_result_is_submitted_at_once_or_kept_if_the_window_is_closed(node, ask):
+    node.lock("index")
+    node.work()
+    node.open_review()
+    accept(node)
     assert (await submit(ask)).body["status"] == "submitted"
-    desk.clock.move_to("review")
+    node.clock.move_to("review")
     assert (await submit(ask, "ucxl://late")).body["status"] == "accepted"
-    desk.step("EXECUTION_NEXT_WINDOW")
-    desk.lock("role-architect")
-    assert desk.regions.execution.tasks["role-architect"].evidence == "ucxl://late"
+    node.step("EXECUTION_NEXT_WINDOW")
+    node.lock("role-architect")
+    assert node.regions.execution.tasks["role-architect"].evidence == "ucxl://late"
 
 
 async def test_strangers_and_too_many_results_are_refused(ask, monkeypatch):

@@ -9,7 +9,7 @@ from cluster.http import members
 from cluster.http.members import MemberReport, MemberReportCollector
 from cluster.network.outbound import UnreachableError
 from cluster.runtime.clock import ManualClock
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Caller
 
 
@@ -27,8 +27,8 @@ class Answering:
         return 200, msgspec.msgpack.encode(self.reports[peer])
 
 
-async def test_a_node_that_asks_nobody_still_shows_every_member(desk: Desk, ask: Caller) -> None:
-    desk.raft.down = {"n3"}
+async def test_a_node_that_asks_nobody_still_shows_every_member(node: UnreplicatedNode, ask: Caller) -> None:
+    node.raft.down = {"n3"}
     body = (await ask.get("/members")).body
     assert (body["status"], body["faults_left"], body["leader"]) == ("degraded", 0, "n1")
     assert body["summary"] == "n3 cannot be reached; n1 leads, no node may fail"
@@ -39,19 +39,19 @@ async def test_a_node_that_asks_nobody_still_shows_every_member(desk: Desk, ask:
     ]
 
 
-async def test_traffic_is_counted(desk: Desk, ask: Caller) -> None:
-    await ask.post("/transition", desk.created("apollo"))
+async def test_traffic_is_counted(node: UnreplicatedNode, ask: Caller) -> None:
+    await ask.post("/transition", node.created("apollo"))
     traffic = (await ask.get("/members")).body["traffic"]
     assert traffic["applied"] == traffic["accepted"] == 1 and traffic["seconds"] > 0
 
 
-async def test_members_report_lag_state_and_certificate(desk: Desk) -> None:
-    at, state = desk.machine.position.index, desk.machine.cluster_hash
+async def test_members_report_lag_state_and_certificate(node: UnreplicatedNode) -> None:
+    at, state = node.machine.position.index, node.machine.cluster_hash
     peers = Answering(
         n2=MemberReport("follower", 1, at + 3, at, state, 1_900_000_000, "1"), n3=MemberReport("follower", 1, 0, 0)
     )
-    desk.certificate = SimpleNamespace(expires_at=7, trust=None)
-    rows = members.build_member_rows(desk, await MemberReportCollector(desk, peers).fetch_reports(), {})  # type: ignore[arg-type]
+    node.certificate = SimpleNamespace(expires_at=7, trust=None)
+    rows = members.build_member_rows(node, await MemberReportCollector(node, peers).fetch_reports(), {})  # type: ignore[arg-type]
     assert [(row["lag"], row["agrees"], row["certificate_until"]) for row in rows] == [
         (3, True, 7),
         (3, True, 1_900_000_000),
@@ -59,20 +59,20 @@ async def test_members_report_lag_state_and_certificate(desk: Desk) -> None:
     ]
 
 
-async def test_members_that_do_not_answer_are_missing(desk: Desk) -> None:
+async def test_members_that_do_not_answer_are_missing(node: UnreplicatedNode) -> None:
     here = MemberReport("follower", 1, 0, 0)
-    assert await MemberReportCollector(desk, Answering(n3=here)).broadcast_peer_call(members.MEMBER_REPORT_CALL) == [
+    assert await MemberReportCollector(node, Answering(n3=here)).broadcast_peer_call(members.MEMBER_REPORT_CALL) == [
         here
     ]  # type: ignore[arg-type]
-    assert await MemberReportCollector(desk).broadcast_peer_call(members.MEMBER_REPORT_CALL) == []  # type: ignore[arg-type]
+    assert await MemberReportCollector(node).broadcast_peer_call(members.MEMBER_REPORT_CALL) == []  # type: ignore[arg-type]
 
 
 async def test_peers_are_asked_once_however_many_callers_there_are() -> None:
-    desk, peers = Desk(clock=ManualClock()), Answering(n2=MemberReport("follower", 1, 0, 0))
-    member_reports = MemberReportCollector(desk, peers)  # type: ignore[arg-type]
+    node, peers = UnreplicatedNode(clock=ManualClock()), Answering(n2=MemberReport("follower", 1, 0, 0))
+    member_reports = MemberReportCollector(node, peers)  # type: ignore[arg-type]
     first = await member_reports.fetch_reports()
     assert await member_reports.fetch_reports() is first and peers.asked == 2 and set(first) == {"n1", "n2"}
-    desk.clock.advance(members.CACHE_TTL_SECONDS)  # type: ignore[attr-defined]
+    node.clock.advance(members.CACHE_TTL_SECONDS)  # type: ignore[attr-defined]
     assert await member_reports.fetch_reports() is not first
 
 
@@ -94,11 +94,11 @@ def test_who_agrees(hashes: dict[str, str | None], agree: dict[str, bool]) -> No
     )
 
 
-def test_the_summary_says_what_follows(desk: Desk) -> None:
+def test_the_summary_says_what_follows(node: UnreplicatedNode) -> None:
     assert (
-        members.format_cluster_summary(desk, "healthy", 1) == "n1 leads, all nodes are connected, 1 more node may fail"
+        members.format_cluster_summary(node, "healthy", 1) == "n1 leads, all nodes are connected, 1 more node may fail"
     )  # type: ignore[arg-type]
-    desk.raft.down = {"n2", "n3"}
+    node.raft.down = {"n2", "n3"}
     assert "until a majority is connected; n2 and n3 cannot be reached" in members.format_cluster_summary(
-        desk, "no_leader", 0
+        node, "no_leader", 0
     )  # type: ignore[arg-type]

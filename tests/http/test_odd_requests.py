@@ -20,7 +20,7 @@ from cluster.security.bearer_tokens import WHOOSH_ROLES, BearerAccessConfig
 from cluster.worker.receive import build_receiver_app
 from cluster.worker.receiver import EffectReceiver
 from swoosh.client.retry import Policy
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import SPEC, Caller, Serve
 
 DEEP = 20_000
@@ -68,7 +68,9 @@ Request = tuple[str, str, bytes, Iterable[tuple[str, bytes]]]
 @pytest.fixture
 async def ask(serve: Serve) -> Caller:
     whoosh = WhooshSettings(access=BearerAccessConfig(anonymous=frozenset(WHOOSH_ROLES)), rate_per_minute=0)
-    return await serve(Desk(whoosh=whoosh, trusted_proxies=("127.0.0.0/8",), settings={"window_source": "always_open"}))
+    return await serve(
+        UnreplicatedNode(whoosh=whoosh, trusted_proxies=("127.0.0.0/8",), settings={"window_source": "always_open"})
+    )
 
 
 def written(method: str, target: str, body: bytes = b"", headers: Iterable[tuple[str, bytes]] = ()) -> bytes:

@@ -8,7 +8,7 @@ from cluster.cli.operations.health_survey import ClusterHealthSurvey
 from cluster.cli.operations.inspect import print_cluster_status
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig, BearerCaller
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 TOKENS = BearerAccessConfig({"service-token": BearerCaller("ci", frozenset({"service"}))})
 ANONYMOUS = TOKENS._replace(anonymous=frozenset({"agent"}))
@@ -25,7 +25,7 @@ ANONYMOUS = TOKENS._replace(anonymous=frozenset({"agent"}))
     ],
 )
 async def test_status_warns_of_reads_that_are_half_closed(serve, capsys, access, read_tokens, statuses, advice):
-    ask = await serve(Desk(whoosh=WhooshSettings(access=access), read_tokens=read_tokens))
+    ask = await serve(UnreplicatedNode(whoosh=WhooshSettings(access=access), read_tokens=read_tokens))
     assert [(await ask.get(path)).status for path in ("/api/v1/tasks", "/state")] == statuses
     found = ClusterHealthSurvey({"n1": (await ask.get("/health")).body}, {})
     capsys.readouterr()

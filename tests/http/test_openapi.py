@@ -14,18 +14,18 @@ from cluster.http.members import MemberReportCollector
 from cluster.http.whoosh.tasks import STATUS
 from cluster.telemetry.metrics import Metrics
 from swoosh.outcome import Code
-from tests.helpers.node.unreplicated_node import CHART, Desk
+from tests.helpers.node.unreplicated_node import CHART, UnreplicatedNode
 from tests.http.conftest import SPEC, Caller
 
 METHODS = {"get", "post", "head", "options"}
 
 
-async def served(desk: Desk) -> set[tuple[str, str]]:
+async def served(node: UnreplicatedNode) -> set[tuple[str, str]]:
     sockets = SimpleNamespace(send=None)
-    desk.plugins = [
-        module.Plugin(desk, MemberReportCollector(desk), sockets) for module in plugins.import_plugin_modules()
+    node.plugins = [
+        module.Plugin(node, MemberReportCollector(node), sockets) for module in plugins.import_plugin_modules()
     ]  # type: ignore[arg-type]
-    app = build_public_app(desk, Metrics(CHART))  # type: ignore[arg-type]
+    app = build_public_app(node, Metrics(CHART))  # type: ignore[arg-type]
     found = set()
     for route in app.router.routes():
         assert route.resource is not None
@@ -34,10 +34,10 @@ async def served(desk: Desk) -> set[tuple[str, str]]:
     return found
 
 
-async def test_the_description_lists_exactly_the_served_routes(desk: Desk) -> None:
+async def test_the_description_lists_exactly_the_served_routes(node: UnreplicatedNode) -> None:
     described = {(path, method) for path, item in SPEC["paths"].items() for method in item if method in METHODS}
     # HEAD is GET without a body and needs no entry of its own (RFC 9110 §9.3.2), although the probes have one.
-    routes = {(path, method) for path, method in await served(desk) if method != "head" or (path, "head") in described}
+    routes = {(path, method) for path, method in await served(node) if method != "head" or (path, "head") in described}
     assert routes - described == set(), "served, but not in docs/openapi.yaml"
     assert described - routes == set(), "in docs/openapi.yaml, but not served"
 

@@ -17,7 +17,7 @@ from swoosh import genesis
 from swoosh.entry import OutboxSkippedItem
 from swoosh.machine import Applied, Position
 from tests.helpers.common.secrets import nothing_redacted
-from tests.helpers.node.unreplicated_node import CHART, Desk
+from tests.helpers.node.unreplicated_node import CHART, UnreplicatedNode
 from tests.http.conftest import Caller
 
 
@@ -29,12 +29,12 @@ class NoSink:
 
 
 @pytest.fixture
-def outbox(desk: Desk) -> Outbox:
-    store = Store.create(MemoryKeyValue(), genesis.build_initial_rows(desk.genesis, CHART), INITIAL_POSITION, {})
+def outbox(node: UnreplicatedNode) -> Outbox:
+    store = Store.create(MemoryKeyValue(), genesis.build_initial_rows(node.genesis, CHART), INITIAL_POSITION, {})
     note = OutboxSkippedItem("bubble", "apollo", 7, "root", "422 too long")
     store.commit_applied_entry(Applied(Position(1, 1, 1), notes=(note,)))
     made = Outbox(DecisionRecordSource(store, nothing_redacted), NoSink(), store)
-    desk.providers = (made,)
+    node.providers = (made,)
     return made
 
 
@@ -48,8 +48,8 @@ async def test_the_leader_shows_waiting_and_skipped_records(outbox: Outbox, ask:
     ]
 
 
-async def test_followers_do_not_know_the_outboxes(desk: Desk, outbox: Outbox, ask: Caller) -> None:
-    desk.raft.role, desk.raft.leader = Role.FOLLOWER, "n2"
+async def test_followers_do_not_know_the_outboxes(node: UnreplicatedNode, outbox: Outbox, ask: Caller) -> None:
+    node.raft.role, node.raft.leader = Role.FOLLOWER, "n2"
     assert (await ask.get("/outboxes")).body == {"node": "n1", "leader": "n2", "outboxes": None}
     assert (await ask.get("/health")).body["outboxes"] is None
     assert "swoosh_outbox_backlog{" not in (await ask.get("/metrics")).text
@@ -71,19 +71,19 @@ async def test_health_and_metrics_show_the_number_of_waiting_records(outbox: Out
 
 
 async def test_a_retry_does_not_wait_for_the_end_of_a_pause_that_the_sink_asked_for(
-    desk: Desk, outbox: Outbox, ask: Caller
+    node: UnreplicatedNode, outbox: Outbox, ask: Caller
 ) -> None:
     answers = [Reply(503, {"retry-after": "3600"}, b""), Reply(200, {}, b"")]
 
     async def send(_: OutboundCall, __: float) -> Reply:
         return answers.pop(0)
 
-    desk.outbound_rules.set_allowed_addresses(["sink.test:80"])
-    desk.outbound_rules.closed = lambda project: None
-    outbound, call = OutboundClient(desk.outbound_rules, send), OutboundCall("bubble", "POST", NoSink.location)
+    node.outbound_rules.set_allowed_addresses(["sink.test:80"])
+    node.outbound_rules.closed = lambda project: None
+    outbound, call = OutboundClient(node.outbound_rules, send), OutboundCall("bubble", "POST", NoSink.location)
     with pytest.raises(RemoteSystemBusy):
         await outbound.send_request(call)
-    await ask.post("/admin/outbox-retry", desk.order("outbox-retry", to="bubble"))
+    await ask.post("/admin/outbox-retry", node.order("outbox-retry", to="bubble"))
     assert (await outbound.send_request(call)).status == 200
 
 
@@ -101,8 +101,8 @@ async def test_a_retry_does_not_wait_for_the_end_of_a_pause_that_the_sink_asked_
     ],
 )
 async def test_only_an_admin_can_retry_or_skip_a_record(
-    desk: Desk, outbox: Outbox, ask: Caller, name: str, members: dict[str, Any], status: int, reason: str
+    node: UnreplicatedNode, outbox: Outbox, ask: Caller, name: str, members: dict[str, Any], status: int, reason: str
 ) -> None:
-    reply = await ask.post(f"/admin/{name}", desk.order(name, **members))
+    reply = await ask.post(f"/admin/{name}", node.order(name, **members))
     assert reply.status == status, reply.body
     assert reason in " ".join(reply.body.get("reasons", ()))

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from cluster.http import page
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Caller, Serve
 from tests.released.surface import recorded
 
@@ -56,7 +56,7 @@ async def test_the_files_that_the_author_of_a_client_needs_are_served_as_text(as
 
 
 async def test_every_page_that_a_release_has_served_resolves_without_a_token(serve: Serve) -> None:
-    ask = await serve(Desk(read_tokens=("first",)))
+    ask = await serve(UnreplicatedNode(read_tokens=("first",)))
     for name in recorded("manual")["pages"]:
         reply = await ask.get(f"/docs/{name}")
         assert (reply.status, reply.headers["Content-Type"]) == (200, "text/markdown; charset=utf-8"), name
@@ -78,13 +78,13 @@ async def test_an_unknown_file_gives_404(ask: Caller) -> None:
 
 @pytest.mark.parametrize("path", ["/members", "/projects", "/watch?project=*"])
 async def test_with_read_tokens_the_page_is_open_and_its_data_is_not(serve: Serve, path: str) -> None:
-    ask = await serve(Desk(read_tokens=("first",)))
+    ask = await serve(UnreplicatedNode(read_tokens=("first",)))
     assert (await ask.get("/", headers=BROWSER)).status == (await ask.get("/page/main.js")).status == 200
     assert (await ask.get(path)).status == 401
 
 
 async def test_a_cold_node_serves_the_page_and_its_reason(serve: Serve) -> None:
-    ask = await serve(Desk(has_caught_up=False, unready_reasons=["the log is being replayed"]))
+    ask = await serve(UnreplicatedNode(has_caught_up=False, unready_reasons=["the log is being replayed"]))
     assert (await ask.get("/", headers=BROWSER)).status == 200
     told = await ask.get("/members")
     assert (told.status, told.body["status"]) == (200, "cold")

@@ -19,7 +19,7 @@ from cluster.raft.install import NEWEST_SNAPSHOT_CALL, SNAPSHOT_CHUNK_CALL, SNAP
 from cluster.runtime.clock import ManualClock
 from cluster.storage.snapshot_server import SnapshotServer
 from tests.helpers.common.web import served
-from tests.helpers.node.unreplicated_node import Desk, FakeShelf
+from tests.helpers.node.unreplicated_node import FakeShelf, UnreplicatedNode
 from tests.helpers.raft.peer_members import Papers
 from tests.helpers.raft.peers import reached
 from tests.helpers.standins.name_server import NO_SUCH_NAME, serve_names
@@ -32,8 +32,8 @@ def papers(tmp_path_factory: pytest.TempPathFactory) -> Papers:
     return Papers(tmp_path_factory.mktemp("papers"))
 
 
-async def test_only_members_are_served(desk: Desk) -> None:
-    async with served(build_peer_app(desk)) as url, aiohttp.ClientSession(url) as session:  # type: ignore[arg-type]
+async def test_only_members_are_served(node: UnreplicatedNode) -> None:
+    async with served(build_peer_app(node)) as url, aiohttp.ClientSession(url) as session:  # type: ignore[arg-type]
         for call, _ in PEER_CALL_HANDLERS:
             async with session.request("POST" if call.question else "GET", call.path, data=b"\xc0") as reply:
                 assert reply.status == 403 and (await reply.json())["code"] == "NOT_AUTHORISED", call.path
@@ -48,12 +48,12 @@ async def test_only_members_are_served(desk: Desk) -> None:
     ],
 )
 async def test_a_malformed_question_is_refused_as_a_whole(
-    desk: Desk, papers: Papers, call: PeerCall[Any, Any], body: bytes
+    node: UnreplicatedNode, papers: Papers, call: PeerCall[Any, Any], body: bytes
 ) -> None:
     async def message() -> AsyncIterator[bytes]:
         yield body
 
-    async with reached(desk, papers) as way:
+    async with reached(node, papers) as way:
         status, reply = await way.send("n2", call.path, message())
         assert status == 400 and msgspec.json.decode(reply)["code"] == "MALFORMED"
 
@@ -61,22 +61,22 @@ async def test_a_malformed_question_is_refused_as_a_whole(
 @pytest.mark.system
 @pytest.mark.may_skip("the kernel may lack IPv6")
 @pytest.mark.skipif(not ADDRESSES.exists() or f"{1:032x}" not in ADDRESSES.read_text(), reason="needs IPv6")
-async def test_a_member_may_have_an_ipv6_address(desk: Desk, papers: Papers) -> None:
-    async with reached(desk, papers, host="::1") as way:
+async def test_a_member_may_have_an_ipv6_address(node: UnreplicatedNode, papers: Papers) -> None:
+    async with reached(node, papers, host="::1") as way:
         assert await SUBMIT_CALL.send_to_peer(way, "n2", []) == []
 
 
-async def test_a_stopping_member_closes_each_connection_with_its_answer(desk: Desk, papers: Papers) -> None:
+async def test_a_stopping_member_closes_each_connection_with_its_answer(node: UnreplicatedNode, papers: Papers) -> None:
     """If it closed an idle connection, a message could be on its way, and its outcome would be unknown."""
-    async with reached(desk, papers) as way:
+    async with reached(node, papers) as way:
         for stopping, kept in ((False, 1), (True, 0)):
-            desk.stopping = stopping
+            node.stopping = stopping
             assert await SUBMIT_CALL.send_to_peer(way, "n2", []) == []
             assert len(way._session.connector._conns) == kept  # type: ignore[union-attr]
 
 
 async def test_a_member_can_borrow_and_read_a_snapshot(papers: Papers) -> None:
-    lender, shelf = Desk(), FakeShelf()
+    lender, shelf = UnreplicatedNode(), FakeShelf()
     lender.donor = SnapshotServer("n2", shelf, ManualClock())
     [manifest] = shelf.list_manifests()
     async with reached(lender, papers) as way:
@@ -97,26 +97,28 @@ async def test_a_member_can_borrow_and_read_a_snapshot(papers: Papers) -> None:
             await NEWEST_SNAPSHOT_CALL.send_to_peer(way, "n3", None)
 
 
-async def test_an_address_that_leads_to_another_node_is_named_as_a_cause(desk: Desk, papers: Papers) -> None:
-    async with reached(desk, papers, at="n3") as way:
+async def test_an_address_that_leads_to_another_node_is_named_as_a_cause(
+    node: UnreplicatedNode, papers: Papers
+) -> None:
+    async with reached(node, papers, at="n3") as way:
         with pytest.raises(UnreachableError, match=r"not trusted: .* does not lead to another node or cluster$"):
             await SUBMIT_CALL.send_to_peer(way, "n3", [])
 
 
 @pytest.mark.parametrize("answer", [["127.0.0.2"], NO_SUCH_NAME])
 async def test_a_member_is_called_where_it_was_seen_if_its_certificate_is_right(answer, tmp_path):
-    desk, papers, seen = Desk(), Papers(tmp_path), SeenAddresses()
-    async with reached(desk, papers) as direct:
+    node, papers, seen = UnreplicatedNode(), Papers(tmp_path), SeenAddresses()
+    async with reached(node, papers) as direct:
         way = PeerHttpClient(
             papers.nodes["n1"], papers.cluster_id, dict.fromkeys(["n2", "n3"], ("old.test", 1)), seen, 8201
         )
         with serve_names(answer):
             with pytest.raises(UnreachableError, match=r"old\.test"):
                 await LAST_LOG_INDEX_CALL.send_to_peer(way, "n2", "")
-            for node in ("n2", "n3"):
-                seen.record(node, *direct._addresses["n2"])
-            assert await LAST_LOG_INDEX_CALL.send_to_peer(way, "n2", "") == desk.raft.last_index
+            for name in ("n2", "n3"):
+                seen.record(name, *direct._addresses["n2"])
+            assert await LAST_LOG_INDEX_CALL.send_to_peer(way, "n2", "") == node.raft.last_index
             with pytest.raises(UnreachableError, match="n3 at"):
                 await LAST_LOG_INDEX_CALL.send_to_peer(way, "n3", "")
         await way.close()
-    assert desk.addresses.seen.get("n1") == ("127.0.0.1", 8201)
+    assert node.addresses.seen.get("n1") == ("127.0.0.1", 8201)

@@ -17,7 +17,7 @@ from cluster.http.request import NODE_APP_KEY
 from cluster.runtime.clock import ManualClock
 from swoosh import canonical
 from swoosh.outcome import Code, Unavailable, build_not_admitted_response
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.batches import signed_batch
 from tests.http.conftest import Caller, Reply, Serve
 
@@ -178,13 +178,13 @@ def check_throttled(reply: Reply, seconds: int) -> None:
 
 
 async def test_a_signer_over_its_limit_can_go_on_after_the_announced_wait(clock: ManualClock, serve: Serve) -> None:
-    desk = Desk(clock=clock, rate_per_signer=2)
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=clock, rate_per_signer=2)
+    ask = await serve(node)
     for name in ("a1", "b2"):
-        assert (await ask.post("/transition", desk.created(name))).status == 200
-    index, one_more = desk.machine.position.index, desk.created("c3")
+        assert (await ask.post("/transition", node.created(name))).status == 200
+    index, one_more = node.machine.position.index, node.created("c3")
     check_throttled(await ask.post("/transition", one_more), 1)
-    assert desk.machine.position.index == index and not [*desk.store.search_refusals(None, None)], (
+    assert node.machine.position.index == index and not [*node.store.search_refusals(None, None)], (
         "nothing may be stored"
     )
     clock.advance(0.5)
@@ -194,20 +194,20 @@ async def test_a_signer_over_its_limit_can_go_on_after_the_announced_wait(clock:
 async def test_a_forged_signature_does_not_use_up_the_limit_of_the_named_signer(
     clock: ManualClock, serve: Serve
 ) -> None:
-    desk = Desk(clock=clock, rate_per_signer=1)
-    ask = await serve(desk)
-    forged = {**desk.created("a1"), "signature": "A" * 86}
+    node = UnreplicatedNode(clock=clock, rate_per_signer=1)
+    ask = await serve(node)
+    forged = {**node.created("a1"), "signature": "A" * 86}
     for _ in range(5):
         assert (await ask.post("/transition", forged)).status == 401
-    assert (await ask.post("/transition", desk.created("a1"))).status == 200
+    assert (await ask.post("/transition", node.created("a1"))).status == 200
 
 
 async def test_a_signed_batch_counts_each_proposal_and_is_refused_as_a_whole(clock: ManualClock, serve: Serve) -> None:
-    desk = Desk(clock=clock, rate_per_signer=3)
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=clock, rate_per_signer=3)
+    ask = await serve(node)
 
     def batch(*names: str) -> dict[str, Any]:
-        return signed_batch(desk, [desk.draft("PROJECT_CREATED", name, project=name) for name in names])
+        return signed_batch(node, [node.draft("PROJECT_CREATED", name, project=name) for name in names])
 
     assert (await ask.post("/transitions", batch("a1", "b2"))).status == 200
     check_throttled(await ask.post("/transitions", batch("c3", "d4")), 1)
@@ -215,29 +215,29 @@ async def test_a_signed_batch_counts_each_proposal_and_is_refused_as_a_whole(clo
 
 
 async def test_each_signer_in_an_array_has_its_own_limit(clock: ManualClock, serve: Serve) -> None:
-    desk = Desk(clock=clock, rate_per_signer=2)
-    ask = await serve(desk)
-    reply = await ask.post("/transitions", [desk.created(name) for name in ("a1", "b2", "c3")])
+    node = UnreplicatedNode(clock=clock, rate_per_signer=2)
+    ask = await serve(node)
+    reply = await ask.post("/transitions", [node.created(name) for name in ("a1", "b2", "c3")])
     assert reply.status == 200
     assert [each["status"] for each in reply.body["outcomes"]] == [200, 200, 429]
-    assert desk.machine.project("c3") is None
+    assert node.machine.project("c3") is None
 
 
 async def test_the_limit_of_a_project_costs_neither_other_projects_nor_the_signer(
     clock: ManualClock, serve: Serve
 ) -> None:
-    desk = Desk(clock=clock, rate_per_project=1, rate_per_signer=3)
-    ask = await serve(desk)
-    assert (await ask.post("/transition", desk.created("a1", by="provider"))).status == 403, "and uses up nothing"
-    assert (await ask.post("/transition", desk.created("a1"))).status == 200
+    node = UnreplicatedNode(clock=clock, rate_per_project=1, rate_per_signer=3)
+    ask = await serve(node)
+    assert (await ask.post("/transition", node.created("a1", by="provider"))).status == 403, "and uses up nothing"
+    assert (await ask.post("/transition", node.created("a1"))).status == 200
     for _ in range(5):
-        check_throttled(await ask.post("/transition", desk.created("a1")), 1)
-    refused = await ask.post("/transition", desk.created("a1"))
+        check_throttled(await ask.post("/transition", node.created("a1")), 1)
+    refused = await ask.post("/transition", node.created("a1"))
     assert refused.body["reasons"][0].startswith("project a1 may send 1 proposals a second")
-    both = [desk.draft("PROJECT_CREATED", name, project=name) for name in ("b2", "a1")]
-    check_throttled(await ask.post("/transitions", signed_batch(desk, both)), 1)
+    both = [node.draft("PROJECT_CREATED", name, project=name) for name in ("b2", "a1")]
+    check_throttled(await ask.post("/transitions", signed_batch(node, both)), 1)
     for name in ("b2", "c3"):
-        assert (await ask.post("/transition", desk.created(name))).status == 200
+        assert (await ask.post("/transition", node.created(name))).status == 200
 
 
 @pytest.mark.slow
@@ -255,9 +255,9 @@ async def test_a_flood_waits_for_its_refusals(
     monkeypatch.setattr(RefusalDelayCalculator, "compute_delay_seconds", noted)
     monkeypatch.setattr(rate, "UNDELAYED_REFUSALS_PER_SECOND", 1)
     limits: dict[str, Any] = {limit: 1}
-    desk = Desk(clock=clock, **limits)
-    ask = await serve(desk)
-    body = desk.created("a1") if path == "/transition" else [desk.created("a1")]
+    node = UnreplicatedNode(clock=clock, **limits)
+    ask = await serve(node)
+    body = node.created("a1") if path == "/transition" else [node.created("a1")]
     assert "RATE_LIMITED" not in (await ask.post(path, body)).text
     assert "RATE_LIMITED" in (await ask.post(path, body)).text
     again = asyncio.ensure_future(ask.post(path, body))
@@ -269,48 +269,48 @@ async def test_a_flood_waits_for_its_refusals(
 
 
 async def test_the_limit_of_an_address_applies_to_all_signers(clock: ManualClock, serve: Serve) -> None:
-    desk = Desk(clock=clock, rate_per_ip=2)
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=clock, rate_per_ip=2)
+    ask = await serve(node)
     assert (await ask.post("/transition", b"nonsense")).status == 400
-    assert (await ask.post("/transition", desk.created("a1"))).status == 200
+    assert (await ask.post("/transition", node.created("a1"))).status == 200
     for path, body in {
-        "/transition": desk.created("b2"),
-        "/transitions": [desk.created("b2")],
-        "/admin/facts": desk.fact("capacity", "default", {"units_free": 7}),
-        "/admin/snapshot": desk.order("snapshot"),
+        "/transition": node.created("b2"),
+        "/transitions": [node.created("b2")],
+        "/admin/facts": node.fact("capacity", "default", {"units_free": 7}),
+        "/admin/snapshot": node.order("snapshot"),
     }.items():
         check_throttled(await ask.post(path, body), 1)
     assert (await ask.get("/state")).status == 200, "reads are not counted"
-    assert desk.snapshots.asked == 0 and desk.machine.project("b2") is None
+    assert node.snapshots.asked == 0 and node.machine.project("b2") is None
 
 
 async def test_each_member_of_an_array_counts_towards_the_limit_of_the_address(
     clock: ManualClock, serve: Serve
 ) -> None:
-    desk = Desk(clock=clock, rate_per_ip=5)
-    ask = await serve(desk)
-    lines = b"\n".join(canonical.encode(desk.created(name)) for name in ("a1", "b2", "c3"))
+    node = UnreplicatedNode(clock=clock, rate_per_ip=5)
+    ask = await serve(node)
+    lines = b"\n".join(canonical.encode(node.created(name)) for name in ("a1", "b2", "c3"))
     reply = await ask.post("/transitions", lines, headers={"Content-Type": "application/x-ndjson"})
     assert reply.status == 200
-    check_throttled(await ask.post("/transitions", [desk.created(name) for name in ("d4", "e5", "f6")]), 1)
-    check_throttled(await ask.post("/admin/facts", [desk.fact("capacity", "default", {"units_free": 7})] * 2), 1)
-    assert desk.machine.project("d4") is None
+    check_throttled(await ask.post("/transitions", [node.created(name) for name in ("d4", "e5", "f6")]), 1)
+    check_throttled(await ask.post("/admin/facts", [node.fact("capacity", "default", {"units_free": 7})] * 2), 1)
+    assert node.machine.project("d4") is None
 
 
 async def test_a_body_that_is_not_read_does_not_break_the_connection(clock: ManualClock, serve: Serve) -> None:
-    desk = Desk(clock=clock, rate_per_ip=1)
-    ask: Caller = await serve(desk)
-    assert (await ask.post("/transition", desk.created("a1"))).status == 200
+    node = UnreplicatedNode(clock=clock, rate_per_ip=1)
+    ask: Caller = await serve(node)
+    assert (await ask.post("/transition", node.created("a1"))).status == 200
     check_throttled(await ask.post("/transition", b" " * 200_000), 1)
     assert (await ask.get("/health/live")).status == 200
 
 
 async def test_callers_behind_a_trusted_proxy_have_separate_limits(clock: ManualClock, serve: Serve) -> None:
-    desk = Desk(clock=clock, rate_per_ip=1, trusted_proxies=("127.0.0.0/8",))
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=clock, rate_per_ip=1, trusted_proxies=("127.0.0.0/8",))
+    ask = await serve(node)
     ada, bob = {"X-Forwarded-For": "198.51.100.1"}, {"X-Forwarded-For": "198.51.100.2"}
-    assert (await ask.post("/transition", desk.created("a1"), headers=ada)).status == 200
-    refused = await ask.post("/transition", desk.created("b2"), headers=ada)
+    assert (await ask.post("/transition", node.created("a1"), headers=ada)).status == 200
+    refused = await ask.post("/transition", node.created("b2"), headers=ada)
     check_throttled(refused, 1)
     assert "198.51.100.1" in refused.body["reasons"][0]
-    assert (await ask.post("/transition", desk.created("b2"), headers=bob)).status == 200
+    assert (await ask.post("/transition", node.created("b2"), headers=bob)).status == 200

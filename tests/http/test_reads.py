@@ -20,19 +20,19 @@ from swoosh import limits, state
 from swoosh.hashing import HASH_PREFIX
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import Code, FieldChange, Refused, build_not_admitted_response
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 from tests.http.conftest import Caller, Serve
 from tests.http.read_stand_ins import Patient, Remembers
 
 V1_REGIONS = {"Meta", "Boot", "Ingestion", "Council", "Environment", "Execution", "Control", "Policy"}
 
 
-async def test_the_state_has_all_fields_of_the_brief_and_of_v1(desk: Desk, ask: Caller) -> None:
+async def test_the_state_has_all_fields_of_the_brief_and_of_v1(node: UnreplicatedNode, ask: Caller) -> None:
     reply = await ask.get("/state")
     assert reply.status == 200
-    assert reply.body["state_hash"] == reply.body["hash"] == desk.head()
+    assert reply.body["state_hash"] == reply.body["hash"] == node.head()
     assert set(reply.body["projection"]) >= V1_REGIONS
-    assert reply.body["projection"]["Boot"]["NodeID"] in ("", desk.cluster_id)
+    assert reply.body["projection"]["Boot"]["NodeID"] in ("", node.cluster_id)
     assert reply.body["projection"]["Control"] == {"Paused": False, "Degraded": False, "Recovering": False}
     assert reply.body["collections"] == ["Environment.Assets", "Execution.Tasks"]
 
@@ -40,11 +40,11 @@ async def test_the_state_has_all_fields_of_the_brief_and_of_v1(desk: Desk, ask: 
 @pytest.mark.slow
 async def test_a_large_state_is_written_in_slices(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     clock = Patient()
-    desk = Desk(clock=clock)
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=clock)
+    ask = await serve(node)
     tasks = MerkleMap({f"task-{number}": state.Task(f"café {number}") for number in range(limits.TASKS_MAX)})
     large = state.build_new_project("large", state.ProjectRegions(execution=state.Execution(tasks=tasks)))
-    monkeypatch.setattr(desk.machine, "project", lambda project_id: large)
+    monkeypatch.setattr(node.machine, "project", lambda project_id: large)
     reply = await ask.get("/state?project=large&projection=Execution,Control")
     assert reply.headers["ETag"] == f'W/"{large.state_hash}"' and reply.body["state_hash"] == large.state_hash
     served = reply.body["projection"]["Execution"]["Tasks"]
@@ -64,23 +64,23 @@ async def test_the_cluster_s_own_regions_are_served(ask: Caller) -> None:
     assert "Control" not in body["projection"]
 
 
-async def test_an_unchanged_state_gives_304(desk: Desk, ask: Caller) -> None:
+async def test_an_unchanged_state_gives_304(node: UnreplicatedNode, ask: Caller) -> None:
     tag = (await ask.get("/state?project=@cluster")).headers["ETag"]
     again = await ask.get("/state?project=@cluster", headers={"If-None-Match": f'"other", {tag}'})
     assert (again.status, again.text) == (304, "") and again.headers["ETag"] == tag
-    bare = await ask.get("/state", headers={"If-None-Match": f'"{desk.head()}"'})
+    bare = await ask.get("/state", headers={"If-None-Match": f'"{node.head()}"'})
     assert bare.status == 304
     assert (await ask.get("/state", headers={"If-None-Match": '"other"'})).status == 200
 
 
-async def test_an_earlier_state_has_the_fields_of_the_present_one(desk: Desk, ask: Caller) -> None:
-    await ask.post("/transition", desk.created("atlas"))
+async def test_an_earlier_state_has_the_fields_of_the_present_one(node: UnreplicatedNode, ask: Caller) -> None:
+    await ask.post("/transition", node.created("atlas"))
     before = (await ask.get("/state?project=atlas")).body
-    desk.look_back = Remembers(desk.machine.project("atlas"))
-    await ask.post("/transition", desk.created("apollo"))
+    node.look_back = Remembers(node.machine.project("atlas"))
+    await ask.post("/transition", node.created("apollo"))
     reply = await ask.get("/state?project=atlas&at=2")
     assert reply.body == before and before["index"] == 2 and reply.headers["X-Swoosh-State-Hash"] == before["hash"]
-    desk.look_back = Remembers(None)
+    node.look_back = Remembers(None)
     assert (await ask.get("/state?project=atlas&at=2")).status == 404
 
 
@@ -95,23 +95,25 @@ async def test_an_earlier_state_has_the_fields_of_the_present_one(desk: Desk, as
         ("1970-01-02", 86_400_000_000),
     ],
 )
-async def test_a_time_stands_for_the_last_entry_up_to_it(desk: Desk, ask: Caller, time: str, stamp_us: int) -> None:
-    desk.look_back = Remembers(desk.machine.project("default"))
+async def test_a_time_stands_for_the_last_entry_up_to_it(
+    node: UnreplicatedNode, ask: Caller, time: str, stamp_us: int
+) -> None:
+    node.look_back = Remembers(node.machine.project("default"))
     assert (await ask.get(f"/state?at={time}")).status == 200
-    assert desk.look_back.asked == [LogMark(1, stamp_us)]
+    assert node.look_back.asked == [LogMark(1, stamp_us)]
 
 
-async def test_a_state_that_is_not_kept_names_the_oldest_one(desk: Desk, ask: Caller) -> None:
+async def test_a_state_that_is_not_kept_names_the_oldest_one(node: UnreplicatedNode, ask: Caller) -> None:
     reply = await ask.get("/state?at=1")
     assert (reply.status, reply.body["code"]) == (501, "NOT_IMPLEMENTED"), "this node keeps none"
-    desk.look_back = Remembers(None)
+    node.look_back = Remembers(None)
     reply = await ask.get("/state?at=0")
     assert (reply.status, reply.body["oldest"]) == (410, 1) and "the oldest that can be shown is 1" in reply.body[
         "error"
     ]
 
 
-async def test_changes_name_the_signer_and_are_paged(desk: Desk, ask: Caller) -> None:
+async def test_changes_name_the_signer_and_are_paged(node: UnreplicatedNode, ask: Caller) -> None:
     class Changed(Remembers):
         async def read_past_state(  # type: ignore[override]
             self, project: str, upto: LogMark, deadline: float, *, since: LogMark, steps_max: int
@@ -121,18 +123,18 @@ async def test_changes_name_the_signer_and_are_paged(desk: Desk, ask: Caller) ->
             step = ReplayedStep(2, 1, "CONTROL_PAUSED", signer, "", "2026-01-01T00:00:00.000+00:00#0", (change,))
             return PastState(2, None, [step][:steps_max])
 
-    desk.look_back = Changed(None)
-    await ask.post("/transition", desk.created("atlas"))
-    await ask.post("/transition", desk.created("apollo"))
+    node.look_back = Changed(None)
+    await ask.post("/transition", node.created("atlas"))
+    await ask.post("/transition", node.created("apollo"))
     reply = await ask.get("/changes?from=1&limit=1")
     assert [(each["name"], each["changes"][0]["after"]) for each in reply.body["changes"]] == [("operator", "PAUSED")]
     assert (reply.body["next"], reply.body["index"]) == (2, 2)
-    assert desk.look_back.asked == [LogMark(1, LATEST_LOG_POSITION), LogMark(3, LATEST_LOG_POSITION)]
+    assert node.look_back.asked == [LogMark(1, LATEST_LOG_POSITION), LogMark(3, LATEST_LOG_POSITION)]
     assert (await ask.get("/changes?from=1&to=2&limit=1")).body["next"] is None
 
 
-async def test_a_local_read_says_its_age_and_may_be_too_old(desk: Desk, ask: Caller) -> None:
-    desk.stale_s = 2.0
+async def test_a_local_read_says_its_age_and_may_be_too_old(node: UnreplicatedNode, ask: Caller) -> None:
+    node.stale_s = 2.0
     assert (await ask.get("/state?consistency=local")).body["age_ms"] == 2_000
     reply = await ask.get("/state?consistency=local&max_staleness=1")
     assert (reply.status, reply.body["code"]) == (503, "STALE_READ") and reply.body["admitted"] is False
@@ -141,15 +143,15 @@ async def test_a_local_read_says_its_age_and_may_be_too_old(desk: Desk, ask: Cal
 @pytest.mark.parametrize(
     "path", ["/state", "/projects", "/wal", "/decisions", "/decisions/" + "0" * 64, "/transitions/k", "/watch"]
 )
-async def test_a_read_that_cannot_be_linearizable_is_503(desk: Desk, ask: Caller, path: str) -> None:
-    desk.unreadable = build_not_admitted_response(Code.NO_LEADER, "election")
+async def test_a_read_that_cannot_be_linearizable_is_503(node: UnreplicatedNode, ask: Caller, path: str) -> None:
+    node.unreadable = build_not_admitted_response(Code.NO_LEADER, "election")
     reply = await ask.get(path)
     assert (reply.status, reply.body["code"]) == (503, "NO_LEADER") and reply.headers["Retry-After"]
 
 
-async def test_projects_are_paged_by_id(desk: Desk, ask: Caller) -> None:
+async def test_projects_are_paged_by_id(node: UnreplicatedNode, ask: Caller) -> None:
     for name in ("zeus", "apollo", "hera"):
-        await ask.post("/transition", desk.created(name))
+        await ask.post("/transition", node.created(name))
     first = (await ask.get("/projects?limit=2")).body
     assert [row["project"] for row in first["projects"]] == ["@cluster", "apollo"] and first["next"] == "apollo"
     rest = (await ask.get(f"/projects?limit=10&after={first['next']}")).body
@@ -160,10 +162,10 @@ async def test_projects_are_paged_by_id(desk: Desk, ask: Caller) -> None:
 
 
 async def test_only_a_few_waiting_reads_start_in_each_turn_of_the_loop(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The event loop runs between them, so a leader can send its heartbeats under any number of reads."""
-    loop, turns, began, wal = asyncio.get_running_loop(), 0, list[int](), desk.store.wal
+    loop, turns, began, wal = asyncio.get_running_loop(), 0, list[int](), node.store.wal
     all_wait = asyncio.Barrier(40)
 
     def turn() -> None:
@@ -179,16 +181,18 @@ async def test_only_a_few_waiting_reads_start_in_each_turn_of_the_loop(
         began.append(turns)
         return iter(wal(project, start, limit))
 
-    monkeypatch.setattr(desk.store, "wal", noted)
-    monkeypatch.setattr(desk, "read", confirmed)
+    monkeypatch.setattr(node.store, "wal", noted)
+    monkeypatch.setattr(node, "read", confirmed)
     turn()
     await asyncio.gather(*(ask.get("/wal?project=@cluster") for _ in range(40)))
     assert len(began) == 40
     assert max(Counter(began).values()) <= READS_PER_ITERATION
 
 
-async def test_a_page_of_large_records_is_shorter(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
-    await a_history(desk, ask)
+async def test_a_page_of_large_records_is_shorter(
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await a_history(node, ask)
     monkeypatch.setattr("cluster.http.bodies.records.PAGE_BYTES_MAX", 1)
     seen, following = [], 1
     while following is not None:
@@ -199,39 +203,39 @@ async def test_a_page_of_large_records_is_shorter(desk: Desk, ask: Caller, monke
 
 
 async def test_a_page_of_projects_is_no_newer_than_its_rows(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A caller that watches from the index of a page must get every change that is newer than the page's rows."""
-    await ask.post("/transition", desk.created("apollo"))
-    before, rest, pauses = desk.machine.position.index, desk.clock.sleep, 0
+    await ask.post("/transition", node.created("apollo"))
+    before, rest, pauses = node.machine.position.index, node.clock.sleep, 0
 
     async def moved(seconds: float) -> None:
         nonlocal pauses
         pauses += 1
         if pauses == 3:  # behind the first row
-            await ask.post("/transition", desk.created("zeus"))
+            await ask.post("/transition", node.created("zeus"))
         await rest(seconds)
 
-    monkeypatch.setattr(desk.clock, "sleep", moved)
+    monkeypatch.setattr(node.clock, "sleep", moved)
     page = (await ask.get("/projects")).body
-    assert desk.machine.position.index > before == page["index"]
+    assert node.machine.position.index > before == page["index"]
 
 
 # --- records ----------------------------------------------------------------------------------------------------------
 
 
-async def a_history(desk: Desk, ask: Caller) -> list[dict[str, object]]:
+async def a_history(node: UnreplicatedNode, ask: Caller) -> list[dict[str, object]]:
     """A project and three settings: three records of @cluster."""
     replies = []
     for number in range(3):
         inputs = {"name": "max_skew_ms", "value": 500 + number}
-        draft = desk.draft("SETTING_SET", f"s{number}", by="admin", project="@cluster", inputs=inputs)
-        replies.append((await ask.post("/admin/settings", desk.signed(draft))).body)
+        draft = node.draft("SETTING_SET", f"s{number}", by="admin", project="@cluster", inputs=inputs)
+        replies.append((await ask.post("/admin/settings", node.signed(draft))).body)
     return replies
 
 
-async def test_wal_records_come_in_pages_and_link(desk: Desk, ask: Caller) -> None:
-    accepted = await a_history(desk, ask)
+async def test_wal_records_come_in_pages_and_link(node: UnreplicatedNode, ask: Caller) -> None:
+    accepted = await a_history(node, ask)
     page = (await ask.get("/wal?project=@cluster&limit=2")).body
     assert [record["seq"] for record in page["records"]] == [1, 2] and page["next"] == 3
     rest = (await ask.get("/wal?project=@cluster&limit=2&from=3")).body
@@ -240,14 +244,14 @@ async def test_wal_records_come_in_pages_and_link(desk: Desk, ask: Caller) -> No
     assert rest["records"][0]["prev_record_hash"] == accepted[1]["record_hash"]
 
 
-async def test_wal_lines_are_the_hashed_bytes(desk: Desk, ask: Caller) -> None:
-    await a_history(desk, ask)
+async def test_wal_lines_are_the_hashed_bytes(node: UnreplicatedNode, ask: Caller) -> None:
+    await a_history(node, ask)
     reply = await ask.get("/wal?project=@cluster", headers={"Accept": "application/x-ndjson"})
-    assert reply.text.encode().splitlines() == [*desk.store.wal("@cluster", 1, 100)]
+    assert reply.text.encode().splitlines() == [*node.store.wal("@cluster", 1, 100)]
 
 
-async def test_decisions_are_found_by_project_and_by_id(desk: Desk, ask: Caller) -> None:
-    accepted = await a_history(desk, ask)
+async def test_decisions_are_found_by_project_and_by_id(node: UnreplicatedNode, ask: Caller) -> None:
+    accepted = await a_history(node, ask)
     listed = (await ask.get("/decisions?project=@cluster")).body["records"]
     assert [record["dr_id"] for record in listed] == [each["decision"] for each in accepted]
     for spelling in (str(accepted[0]["decision"]), str(accepted[0]["decision"]).removeprefix(HASH_PREFIX)):
@@ -255,14 +259,16 @@ async def test_decisions_are_found_by_project_and_by_id(desk: Desk, ask: Caller)
         assert found.status == 200 and found.body == listed[0]
 
 
-async def test_rejections_of_all_members_are_merged(desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_rejections_of_all_members_are_merged(
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def others(member_reports: MemberReportCollector, call: object, question: str) -> list[list[bytes]]:
         assert (call, question) == (records.REJECTIONS_CALL, "limit=3&everywhere=true")
         return [[b'{"at":9,"project":"b"}', b'{"at":7,"project":"d"}'], []]
 
     monkeypatch.setattr(MemberReportCollector, "broadcast_peer_call", others)
     monkeypatch.setattr(
-        desk.store, "search_refusals", lambda *_: [[b'{"at":8,"project":"c"}', b'{"at":6,"project":"e"}']]
+        node.store, "search_refusals", lambda *_: [[b'{"at":8,"project":"c"}', b'{"at":6,"project":"e"}']]
     )
     found = (await ask.get("/rejections?limit=3&everywhere=true")).body["rejections"]
     assert [each["project"] for each in found] == ["b", "c", "d"]
@@ -270,10 +276,10 @@ async def test_rejections_of_all_members_are_merged(desk: Desk, ask: Caller, mon
 
 
 async def test_a_long_search_in_the_rejections_does_not_block_other_requests(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     turns, seen = 0, list[int]()
-    search = desk.store.search_refusals
+    search = node.store.search_refusals
 
     async def others() -> None:
         nonlocal turns
@@ -287,9 +293,9 @@ async def test_a_long_search_in_the_rejections_does_not_block_other_requests(
             yield matching
 
     monkeypatch.setattr(store, "REFUSALS_PER_SEARCH_STEP", 1)
-    monkeypatch.setattr(desk.store, "search_refusals", slices)
+    monkeypatch.setattr(node.store, "search_refusals", slices)
     for number in range(8):
-        desk.store.record_refusal(Refused(Code.WRONG_PHASE, ("x",), f"p{number}"), number)
+        node.store.record_refusal(Refused(Code.WRONG_PHASE, ("x",), f"p{number}"), number)
     beside = asyncio.ensure_future(others())
     try:
         assert (await ask.get("/rejections?project=nobody")).body["rejections"] == []
@@ -304,8 +310,8 @@ async def test_a_long_search_in_the_rejections_does_not_block_other_requests(
 
 
 async def test_reads_may_need_a_token_but_not_probes_and_writes(serve: Serve) -> None:
-    desk = Desk(read_tokens=("first", "second"))
-    ask = await serve(desk)
+    node = UnreplicatedNode(read_tokens=("first", "second"))
+    ask = await serve(node)
     refused = await ask.get("/state")
     assert refused.status == 401 and refused.headers["WWW-Authenticate"] == "Bearer"
     assert "need Authorization: Bearer" in refused.body["reasons"][0] and "read token" in refused.body["help"]
@@ -314,12 +320,12 @@ async def test_reads_may_need_a_token_but_not_probes_and_writes(serve: Serve) ->
     assert (await ask.get("/state", headers={"Authorization": "Bearer second"})).status == 200
     for path in ("/health", "/health/live", "/health/ready", "/leader", "/metrics"):
         assert (await ask.get(path)).status == 200, path
-    assert (await ask.post("/transition", desk.created("apollo"))).status == 200
+    assert (await ask.post("/transition", node.created("apollo"))).status == 200
 
 
 @pytest.mark.parametrize("sent", [{}, {"Authorization": "Bearer"}, {"Authorization": "Bearer \t"}])
 async def test_a_node_whose_file_has_no_token_refuses_reads(serve: Serve, sent: dict[str, str]) -> None:
-    ask = await serve(Desk(read_tokens=UNMATCHABLE_READ_TOKENS))
+    ask = await serve(UnreplicatedNode(read_tokens=UNMATCHABLE_READ_TOKENS))
     assert (await ask.get("/state", headers=sent)).status == 401
 
 
@@ -331,12 +337,12 @@ async def test_unknown_paths_give_a_json_error(ask: Caller) -> None:
     assert json.loads(wrong.text)["success"] is False
 
 
-async def test_every_answer_names_its_node_and_log_position(desk: Desk, ask: Caller) -> None:
+async def test_every_answer_names_its_node_and_log_position(node: UnreplicatedNode, ask: Caller) -> None:
     for path in ("/state", "/nothing", "/health", "/metrics", "/transitions/none", "/state?projection=x"):
         reply = await ask.get(path, checked=False)
         assert reply.headers["X-Swoosh-Node"] == "n1" and reply.headers["X-Swoosh-Leader"] == "n1", path
-        assert reply.headers["X-Swoosh-Index"] == str(desk.machine.position.index), path
-        assert reply.headers["X-Swoosh-State-Hash"] == desk.head(), path
+        assert reply.headers["X-Swoosh-Index"] == str(node.machine.position.index), path
+        assert reply.headers["X-Swoosh-State-Hash"] == node.head(), path
 
 
 async def test_an_unknown_query_parameter_is_named(ask: Caller) -> None:

@@ -11,27 +11,27 @@ from typing import Any
 import pytest
 
 from swoosh import limits, state
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 from tests.http.conftest import Caller
 
-Make = Callable[[Desk], Any]
+Make = Callable[[UnreplicatedNode], Any]
 
 
 def created(**changed: Any) -> Make:
     """A signed proposal with members that are changed afterwards."""
-    return lambda desk: desk.created("apollo") | changed
+    return lambda node: node.created("apollo") | changed
 
 
 def fact(**changed: Any) -> Make:
-    return lambda desk: desk.fact("capacity", "default", {"units_free": 7}) | changed
+    return lambda node: node.fact("capacity", "default", {"units_free": 7}) | changed
 
 
 def order(name: str = "snapshot", **members: Any) -> Make:
-    return lambda desk: desk.order(name, **members)
+    return lambda node: node.order(name, **members)
 
 
-def of_another(desk: Desk) -> Any:
-    return desk.signed(desk.draft("PROJECT_CREATED", "k", project="apollo"), by="agent")
+def of_another(node: UnreplicatedNode) -> Any:
+    return node.signed(node.draft("PROJECT_CREATED", "k", project="apollo"), by="agent")
 
 
 REFUSED: dict[str, list[tuple[bytes | Make, int, str]]] = {
@@ -41,7 +41,7 @@ REFUSED: dict[str, list[tuple[bytes | Make, int, str]]] = {
         (b"[1]", 400, "MALFORMED"),
         (b" " * (limits.BODY_BYTES_MAX + 1), 413, "TOO_LARGE"),
         (created(extra=1), 400, "MALFORMED"),
-        (lambda desk: desk.draft("PROJECT_CREATED", "k") | {"idem_key": None}, 401, "UNSIGNED"),
+        (lambda node: node.draft("PROJECT_CREATED", "k") | {"idem_key": None}, 401, "UNSIGNED"),
         (created(idem_key=7), 400, "MALFORMED"),
         (created(idem_key="spaces are not allowed"), 400, "MALFORMED"),
         (created(project="../etc"), 400, "MALFORMED"),
@@ -80,7 +80,7 @@ REFUSED: dict[str, list[tuple[bytes | Make, int, str]]] = {
     ],
     "POST /admin/settings": [
         (created(), 400, "MALFORMED"),
-        (lambda desk: desk.signed(desk.draft("FLAG_SET", "k", by="admin", project="@cluster")), 400, "MALFORMED"),
+        (lambda node: node.signed(node.draft("FLAG_SET", "k", by="admin", project="@cluster")), 400, "MALFORMED"),
     ],
     "POST /admin/snapshot": [
         (b"[]", 400, "MALFORMED"),
@@ -89,8 +89,8 @@ REFUSED: dict[str, list[tuple[bytes | Make, int, str]]] = {
         (order(node="n2"), 400, "MALFORMED"),
         (order(by="operator"), 403, "NOT_AUTHORISED"),
         (order(by="stranger"), 401, "UNKNOWN_SIGNER"),
-        (lambda desk: desk.order("snapshot") | {"to": "n2"}, 401, "BAD_SIGNATURE"),
-        (lambda desk: desk.order("snapshot", hlc=desk.now_hlc(-60_000)), 400, "HLC_SKEW"),
+        (lambda node: node.order("snapshot") | {"to": "n2"}, 401, "BAD_SIGNATURE"),
+        (lambda node: node.order("snapshot", hlc=node.now_hlc(-60_000)), 400, "HLC_SKEW"),
     ],
 }
 
@@ -100,13 +100,13 @@ REFUSED: dict[str, list[tuple[bytes | Make, int, str]]] = {
     ("route", "body", "status", "code"), [(route, *row) for route, rows in REFUSED.items() for row in rows]
 )
 async def test_a_bad_body_is_refused_and_leaves_no_trace(
-    desk: Desk, ask: Caller, route: str, body: bytes | Make, status: int, code: str
+    node: UnreplicatedNode, ask: Caller, route: str, body: bytes | Make, status: int, code: str
 ) -> None:
     method, _, path = route.partition(" ")
-    reply = await ask(method, path, body if isinstance(body, bytes) else body(desk))
+    reply = await ask(method, path, body if isinstance(body, bytes) else body(node))
     assert (reply.status, reply.body["code"]) == (status, code), reply.text
     assert reply.body["success"] is False and reply.body["reasons"] and reply.body["help"]
-    assert (desk.machine.position.index, desk.snapshots.asked) == (1, 0)
+    assert (node.machine.position.index, node.snapshots.asked) == (1, 0)
 
 
 @pytest.mark.parametrize(
@@ -122,9 +122,9 @@ async def test_a_bad_body_is_refused_and_leaves_no_trace(
     ],
 )
 async def test_a_header_that_does_not_fit_the_body_is_refused(
-    desk: Desk, ask: Caller, name: str, value: str, status: int, code: str
+    node: UnreplicatedNode, ask: Caller, name: str, value: str, status: int, code: str
 ) -> None:
-    reply = await ask.post("/transition", json.dumps(desk.created("apollo")).encode(), headers={name: value})
+    reply = await ask.post("/transition", json.dumps(node.created("apollo")).encode(), headers={name: value})
     assert (reply.status, reply.body["code"]) == (status, code)
 
 

@@ -22,7 +22,7 @@ from cluster.security import tls
 from cluster.security.permissions import Permission
 from cluster.security.secret_files import SecretString
 from tests.helpers.node.terminal import port_of
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.raft.peer_members import CLUSTER, NODES, Papers
 
 TOKEN = "t" * 32
@@ -40,7 +40,7 @@ def relayed(tmp_path):
 
     @asynccontextmanager
     async def connect(*routes, **settings):
-        papers, entry, target = Papers(tmp_path), Desk(), Desk(**settings)
+        papers, entry, target = Papers(tmp_path), UnreplicatedNode(), UnreplicatedNode(**settings)
         target.config.node_id = "n2"
         async with port_of(target, routes=[web.post("/admin/echo", echo), *routes]) as listener:
             port = PeerPortListener(
@@ -153,9 +153,9 @@ async def test_a_transfer_goes_on_while_neither_node_can_serve(relayed):
 
     async with relayed(web.get("/admin/transfer", transfer)) as way:
         answer = await way.http.get("/admin/transfer")
-        for desk in (way.entry, way.target):
-            desk.serving_ability = ServingAbility.UNABLE
-            for listener in desk.on_cannot_serve:
+        for node in (way.entry, way.target):
+            node.serving_ability = ServingAbility.UNABLE
+            for listener in node.on_cannot_serve:
                 listener()
         is_cut_off.set()
         assert await answer.read() == b"first and last"

@@ -2,13 +2,13 @@
 
 import pytest
 
-from tests.helpers.core.removal import remove_at_desk
+from tests.helpers.core.removal import remove_on_node
 from tests.helpers.standins.issues import Issue
 from tests.http.webhook_site import every_forge, site
 from tests.http.whoosh_callers import FLEET, SERVICE, bearer, regions
-from tests.http.whoosh_tasks import TASK, claimed, desk, ingest, shown, step, steps
+from tests.http.whoosh_tasks import TASK, claimed, ingest, node, shown, step, steps
 
-__all__ = ["claimed", "desk", "site", "steps"]
+__all__ = ["claimed", "node", "site", "steps"]
 
 
 async def listed(ask, query=""):
@@ -16,11 +16,11 @@ async def listed(ask, query=""):
     return [each["id"] for each in body["tasks"]], body["total"], body.get("removed")
 
 
-async def test_a_completed_task_leaves_its_id_and_outcome(desk, ask, claimed, steps):
+async def test_a_completed_task_leaves_its_id_and_outcome(node, ask, claimed, steps):
     await step(ask, "complete", result="The maps are drawn.")
-    desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "next", "title": "Next", "after": ["issue-1"]}]})
+    node.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "next", "title": "Next", "after": ["issue-1"]}]})
     assert await listed(ask, "?status=open") == ([], 0, None)
-    assert remove_at_desk(desk, "atlas") == ["issue-1"]
+    assert remove_on_node(node, "atlas") == ["issue-1"]
     steps.clear()
 
     task = await shown(ask)
@@ -43,16 +43,16 @@ async def test_a_completed_task_leaves_its_id_and_outcome(desk, ask, claimed, st
     assert 'swoosh_merge_queue_length{project="atlas"} 0.0' in (await ask.get("/metrics")).text
 
 
-async def test_another_issue_with_the_title_of_a_removed_task_is_a_new_task(desk, ask):
+async def test_another_issue_with_the_title_of_a_removed_task_is_a_new_task(node, ask):
     async def brings(address):
         said = {"project_id": "atlas", "title": "Mend it", "issue_url": f"https://git.example/{address}"}
         return (await ask.post("/api/v1/tasks/ingest", said, **bearer(SERVICE))).body["task_id"]
 
     first = await brings("one")
-    desk.does("atlas", "TASK_DROPPED", {"task": "mend-it", "reason": "not now"})
-    remove_at_desk(desk, "atlas")
+    node.does("atlas", "TASK_DROPPED", {"task": "mend-it", "reason": "not now"})
+    remove_on_node(node, "atlas")
     assert await brings("one") == first != await brings("two")
-    assert len(regions(desk, "atlas").tasks.entries) == 2
+    assert len(regions(node, "atlas").tasks.entries) == 2
 
 
 @pytest.mark.slow
@@ -61,7 +61,7 @@ async def test_no_webhook_brings_a_removed_task_back(site, forge):
     issue = Issue(forge, "lena")
     await site.hears(forge, issue.labelled("mona"))
     await site.hears(forge, issue.closed("mona"))
-    remove_at_desk(site.desk, forge)
+    remove_on_node(site.node, forge)
     tasks = site.tasks(forge)
     for said in (issue.reopened("mona"), issue.edited("lena", "New."), issue.labelled("lena", "bug")):
         reply = await site.hears(forge, said)

@@ -8,9 +8,9 @@ import pytest
 from cluster.node import task_index
 from tests.helpers.core.eviction import evict_all
 from tests.http.whoosh_callers import FLEET, bearer, working
-from tests.http.whoosh_tasks import desk, step
+from tests.http.whoosh_tasks import node, step
 
-__all__ = ["desk"]
+__all__ = ["node"]
 
 LISTS = [
     *(f"/api/v1/tasks?status={status}" for status in ("", "open", "claimed", "completed", "cancelled")),
@@ -20,17 +20,17 @@ LISTS = [
 
 
 @pytest.fixture
-async def boards(desk, ask, monkeypatch):
+async def boards(node, ask, monkeypatch):
     monkeypatch.setattr(task_index, "KEYS_PER_BLOCK", 4)
-    await working(desk, ask)
+    await working(node, ask)
     for name in ("closed", "idle"):
-        desk.begins(name)
+        node.begins(name)
         tasks = [{"id": f"t{n}", "title": "T", "after": [f"t{n - 5}"] if n > 5 else []} for n in range(11)]
-        desk.does(name, "TASKS_ADDED", {"tasks": tasks})
-        desk.does(name, "TASK_DROPPED", {"task": "t1", "reason": "so"})
+        node.does(name, "TASKS_ADDED", {"tasks": tasks})
+        node.does(name, "TASK_DROPPED", {"task": "t1", "reason": "so"})
         for what, task in (("claim", "t2"), ("claim", "t3"), ("complete", "t3")):
             assert (await step(ask, what, task=f"{name}.{task}")).status == 200
-    desk.does("closed", "PROJECT_CLOSED", {"reason": "done"})
+    node.does("closed", "PROJECT_CLOSED", {"reason": "done"})
 
 
 async def read_lists(ask):
@@ -42,43 +42,43 @@ async def read_lists(ask):
 
 
 @pytest.mark.slow
-async def test_lists_are_the_same_after_an_eviction_and_after_a_start(desk, ask, serve, boards):
+async def test_lists_are_the_same_after_an_eviction_and_after_a_start(node, ask, serve, boards):
     expected = await read_lists(ask)
-    loads = evict_all(desk.machine)
+    loads = evict_all(node.machine)
     assert await read_lists(ask) == expected
-    assert await read_lists(await serve(desk)) == expected
-    assert desk.machine.cache.loads == loads
+    assert await read_lists(await serve(node)) == expected
+    assert node.machine.cache.loads == loads
 
 
-async def test_lists_show_a_change_to_a_project_that_has_left_memory_again(desk, ask, serve, boards):
-    evict_all(desk.machine)
+async def test_lists_show_a_change_to_a_project_that_has_left_memory_again(node, ask, serve, boards):
+    evict_all(node.machine)
     before = await read_lists(ask)
-    desk.does("idle", "TASK_DROPPED", {"task": "t4", "reason": "so"})
-    expected = await read_lists(await serve(desk))
-    evict_all(desk.machine)
+    node.does("idle", "TASK_DROPPED", {"task": "t4", "reason": "so"})
+    expected = await read_lists(await serve(node))
+    evict_all(node.machine)
     assert await read_lists(ask) == expected != before
 
 
-async def test_a_page_is_read_again_if_its_stored_tasks_change_meanwhile(desk, boards, monkeypatch):
-    index = task_index.TaskStatusIndex(desk.machine, desk.clock)
-    desk.on_applied.append(index.on_applied)
-    evict_all(desk.machine)
+async def test_a_page_is_read_again_if_its_stored_tasks_change_meanwhile(node, boards, monkeypatch):
+    index = task_index.TaskStatusIndex(node.machine, node.clock)
+    node.on_applied.append(index.on_applied)
+    evict_all(node.machine)
     total = (await index.read_page("open", 0, 50)).total
     monkeypatch.setattr(task_index, "PROJECTS_BETWEEN_PAUSES", 1)
     reading = asyncio.ensure_future(index.read_page("open", 0, 50))
     await asyncio.sleep(0)
-    desk.does("idle", "TASK_DROPPED", {"task": "t0", "reason": "so"})
+    node.does("idle", "TASK_DROPPED", {"task": "t0", "reason": "so"})
     assert [each.task.state for each in (await reading).tasks] == ["OPEN"] * (total - 1)
 
 
 @pytest.mark.slow
-async def test_nothing_holds_on_to_the_tasks_of_an_evicted_project(desk, ask, boards):
+async def test_nothing_holds_on_to_the_tasks_of_an_evicted_project(node, ask, boards):
     for name in ("t4", "t5"):
-        desk.does("idle", "TASK_DROPPED", {"task": name, "reason": "so"})
+        node.does("idle", "TASK_DROPPED", {"task": name, "reason": "so"})
         await read_lists(ask)
         for path in ("/state", "/board", "/board/excerpt", "/view/board"):
             assert (await ask.get(f"{path}?project=idle")).status == 200
-    task, unshared = desk.machine.project("idle").regions.tasks.entries["t0"], object()
-    evict_all(desk.machine)
+    task, unshared = node.machine.project("idle").regions.tasks.entries["t0"], object()
+    evict_all(node.machine)
     counts = sys.getrefcount(task), sys.getrefcount(unshared)
     assert counts[0] == counts[1]

@@ -16,7 +16,7 @@ from cluster.security import secret_files
 from tests.helpers.common.caller_tls import Authority, certificate_of
 from tests.helpers.common.event_loops import on_both_loops
 from tests.helpers.node.terminal import port_of
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 DAY_US = 86_400_000_000
 STATE = b"GET /state HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -59,7 +59,7 @@ def test_one_port_gives_the_same_answers_with_and_without_tls_on_both_paths(run,
     monkeypatch.setattr(FastPath, "serve_request", lambda *given: fast.append(given[-1]) or answer(*given))
 
     async def answers():
-        async with port_of(Desk(), certificate=certificate_of(authority)) as listener:
+        async with port_of(UnreplicatedNode(), certificate=certificate_of(authority)) as listener:
             for context in (authority.context(), None):
                 async with connection(listener, context) as stream:
                     yield [await ask(stream, request) for request in (STATE, LIVE, STATE)]
@@ -74,9 +74,9 @@ def test_one_port_gives_the_same_answers_with_and_without_tls_on_both_paths(run,
 
 @pytest.mark.parametrize(("plain_http", "status"), [("loopback", 200), ("nobody", 400)])
 async def test_plain_http_can_be_refused_with_advice(authority, plain_http, status):
-    desk = Desk()
-    desk.config.file.http = replace(desk.config.file.http, plain_http=plain_http)
-    async with port_of(desk, certificate=certificate_of(authority)) as listener:
+    node = UnreplicatedNode()
+    node.config.file.http = replace(node.config.file.http, plain_http=plain_http)
+    async with port_of(node, certificate=certificate_of(authority)) as listener:
         async with connection(listener) as stream:
             got, body = await ask(stream, LIVE)
         assert got == status and (b"use https://" in body) == (status == 400)
@@ -90,7 +90,9 @@ async def test_plain_http_can_be_refused_with_advice(authority, plain_http, stat
 def test_connections_that_never_begin_keep_nobody_out(run, authority, sent):
     async def check():
         async with (
-            port_of(Desk(), ListenerLimits(connections=2), certificate=certificate_of(authority)) as listener,
+            port_of(
+                UnreplicatedNode(), ListenerLimits(connections=2), certificate=certificate_of(authority)
+            ) as listener,
             connection(listener) as (oldest, first),
             connection(listener) as (other, second),
         ):
@@ -108,7 +110,7 @@ def test_connections_that_never_begin_keep_nobody_out(run, authority, sent):
 
 
 async def test_a_caller_that_trusts_nothing_or_sends_nonsense_harms_nobody(authority):
-    async with port_of(Desk(), certificate=certificate_of(authority)) as listener:
+    async with port_of(UnreplicatedNode(), certificate=certificate_of(authority)) as listener:
         with pytest.raises(ssl.SSLCertVerificationError):
             await asyncio.open_connection("127.0.0.1", listener.port, ssl=ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
         async with connection(listener) as (reader, writer):
@@ -121,7 +123,10 @@ async def test_a_caller_that_trusts_nothing_or_sends_nonsense_harms_nobody(autho
 async def test_a_renewal_reaches_new_connections_and_keeps_open_ones(authority):
     certificate = certificate_of(authority)
     before = certificate.expires_at
-    async with port_of(Desk(), certificate=certificate) as listener, connection(listener, authority.context()) as old:
+    async with (
+        port_of(UnreplicatedNode(), certificate=certificate) as listener,
+        connection(listener, authority.context()) as old,
+    ):
         renewed = authority.issue(ends=200, key=rsa.generate_private_key(65537, 2048))
         certificate.watch.reload_if_changed()
         assert await shown(listener, authority) == renewed, "also with another kind of key"
@@ -148,7 +153,7 @@ def with_the_old_key(authority):
 )
 async def test_a_bad_renewal_keeps_the_old_certificate_until_it_is_corrected(authority, spoil, reason):
     certificate = certificate_of(authority)
-    async with port_of(Desk(), certificate=certificate) as listener:
+    async with port_of(UnreplicatedNode(), certificate=certificate) as listener:
         before = await shown(listener, authority)
         spoil(authority)
         certificate.watch.reload_if_changed()

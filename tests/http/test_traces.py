@@ -9,7 +9,7 @@ from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanE
 from cluster.telemetry.traces import TransitionTracer
 from swoosh.entry import ProposalItem
 from swoosh.hashing import HASH_PREFIX
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 from tests.http.conftest import Caller, Serve
 from tests.http.raw_requests import ORDINARY, Line, request
 
@@ -20,9 +20,9 @@ CALLER = {"traceparent": f"00-{TRACE}-{PARENT}-01", "tracestate": "vendor=1"}
 class Spans:
     """What a node reported."""
 
-    def __init__(self, desk: Desk) -> None:
+    def __init__(self, node: UnreplicatedNode) -> None:
         self.memory = InMemorySpanExporter()
-        self.traces = TransitionTracer("n1", KEYS["node"].principal, desk.clock, self.memory)
+        self.traces = TransitionTracer("n1", KEYS["node"].principal, node.clock, self.memory)
 
     def sent(self) -> tuple[ReadableSpan, ...]:
         self.traces.close()
@@ -30,19 +30,19 @@ class Spans:
 
 
 @pytest.fixture
-def spans(desk: Desk) -> Spans:
-    return Spans(desk)
+def spans(node: UnreplicatedNode) -> Spans:
+    return Spans(node)
 
 
 @pytest.fixture
-async def traced(desk: Desk, serve: Serve, spans: Spans) -> Caller:
-    return await serve(desk, traces=spans.traces)
+async def traced(node: UnreplicatedNode, serve: Serve, spans: Spans) -> Caller:
+    return await serve(node, traces=spans.traces)
 
 
 async def test_a_span_has_the_guards_and_evidence_and_belongs_to_the_callers_trace(
-    desk: Desk, traced: Caller, spans: Spans
+    node: UnreplicatedNode, traced: Caller, spans: Spans
 ) -> None:
-    body = desk.created("apollo", evidence=["ucxl://any:any@apollo:any/brief"])
+    body = node.created("apollo", evidence=["ucxl://any:any@apollo:any/brief"])
     accepted = (await traced.post("/transition", body, headers=CALLER)).body
     again = await traced.post("/transition", body, headers=CALLER)
     assert again.body["duplicate"], "a repeat is no second transition"
@@ -60,18 +60,18 @@ async def test_a_span_has_the_guards_and_evidence_and_belongs_to_the_callers_tra
 
 
 async def test_each_transition_is_reported_once(
-    desk: Desk, traced: Caller, spans: Spans, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, traced: Caller, spans: Spans, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Alone, in a batch, through the fast path, and by the node itself."""
-    await traced.post("/transitions", [desk.created("a"), desk.created("b")], headers=CALLER)
-    await traced.post("/transition?dry_run=true", desk.created("c"), headers=CALLER)
+    await traced.post("/transitions", [node.created("a"), node.created("b")], headers=CALLER)
+    await traced.post("/transition?dry_run=true", node.created("c"), headers=CALLER)
     async with Line(traced, monkeypatch) as line:
-        answer, _ = await line.ask(request(desk.created("d")))
+        answer, _ = await line.ask(request(node.created("d")))
         assert answer["status"] == "HTTP/1.1 200 OK" and line.fast == 1
         with_a_trace = ORDINARY + f"Traceparent: {CALLER['traceparent']}\r\n".encode()
-        await line.ask(request(desk.created("e"), with_a_trace))
+        await line.ask(request(node.created("e"), with_a_trace))
         assert line.fast == 2
-    desk.does("f", "PROJECT_CREATED", {"brief": "a brief"}, "node")
+    node.does("f", "PROJECT_CREATED", {"brief": "a brief"}, "node")
     found = {dict(span.attributes or {})["swoosh.project"]: span for span in spans.sent()}
     assert found.keys() == {"a", "b", "d", "e", "f"} and len(spans.sent()) == 5
     joined = {name for name, span in found.items() if span.context and f"{span.context.trace_id:032x}" == TRACE}
@@ -80,12 +80,12 @@ async def test_each_transition_is_reported_once(
 
 
 async def test_a_refused_proposal_that_another_node_gets_accepted_is_that_nodes_to_report(
-    desk: Desk, traced: Caller, spans: Spans
+    node: UnreplicatedNode, traced: Caller, spans: Spans
 ) -> None:
-    moved = desk.created("apollo")
-    refused = await traced.post("/transition", desk.signed({**moved, "current_state_hash": "sha256-" + "0" * 64}))
+    moved = node.created("apollo")
+    refused = await traced.post("/transition", node.signed({**moved, "current_state_hash": "sha256-" + "0" * 64}))
     assert refused.body["code"] == "STALE_STATE"
-    item = desk.admission.admit_or_refuse_proposal(moved)
+    item = node.admission.admit_or_refuse_proposal(moved)
     assert isinstance(item, ProposalItem)
-    await desk.submit([item], 0.0)
+    await node.submit([item], 0.0)
     assert spans.sent() == ()

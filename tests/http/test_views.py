@@ -15,7 +15,7 @@ from swoosh.client.task_index import IndexedTasks
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.merkle import MerkleMap
 from swoosh.outcome import Code, build_not_admitted_response
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.read_stand_ins import Patient, Remembers
 
 VIEWS = ["/view/board", "/view/task?task=parser", "/view/usage", "/view/graph"]
@@ -24,9 +24,9 @@ TASKS = [{"id": "parser", "title": "Write it", "text": "**Now**"}, {"id": "docs"
 
 
 @pytest.fixture
-def project(desk):
-    desk.begins("atlas")
-    desk.does("atlas", "TASKS_ADDED", dict(tasks=TASKS))
+def project(node):
+    node.begins("atlas")
+    node.does("atlas", "TASKS_ADDED", dict(tasks=TASKS))
     return "atlas"
 
 
@@ -35,11 +35,11 @@ async def metrics(ask, **options):
     return {line.rpartition(" ")[0]: float(line.rpartition(" ")[2]) for line in lines if "project=" in line}
 
 
-async def test_the_views_follow_the_board(desk, ask, project):
+async def test_the_views_follow_the_board(node, ask, project):
     assert (await ask.get("/view/board?project=atlas")).body["needs"] == []
-    desk.does(project, "TASK_CLAIMED", dict(task="parser", agent="ada", lease_ms=60_000))
-    desk.does(project, "TASK_MESSAGED", dict(task="parser", text="Be brief"))
-    desk.does(project, "TASK_DONE", dict(task="parser", commit=WORK))
+    node.does(project, "TASK_CLAIMED", dict(task="parser", agent="ada", lease_ms=60_000))
+    node.does(project, "TASK_MESSAGED", dict(task="parser", text="Be brief"))
+    node.does(project, "TASK_DONE", dict(task="parser", commit=WORK))
     board = (await ask.get("/view/board?project=atlas&state=done")).body
     assert [(need["kind"], need["task"]) for need in board["needs"]] == [("review", "parser")]
     assert [card["id"] for column in board["columns"] for card in column["cards"]] == ["parser"]
@@ -85,15 +85,15 @@ STEPS = {
         "claim submit approve merge",
     ],
 )
-async def test_a_task_offers_exactly_the_actions_that_the_statechart_accepts(desk, ask, project, story):
+async def test_a_task_offers_exactly_the_actions_that_the_statechart_accepts(node, ask, project, story):
     for transition, inputs in map(STEPS.get, story.split()):
-        desk.does(project, transition, {"task": "parser", **inputs})
+        node.does(project, transition, {"task": "parser", **inputs})
     accepted = set()
     for action in STEPS.keys() & set(PageActionName):
         transition, inputs = STEPS[action]
-        more = {"project": project, "inputs": {"task": "parser", **inputs}, "hlc": desk.now_hlc(ahead_ms=100)}
+        more = {"project": project, "inputs": {"task": "parser", **inputs}, "hlc": node.now_hlc(ahead_ms=100)}
         reply = await ask.post(
-            "/transition?dry_run=true", desk.signed(desk.draft(transition, action, "operator", **more)), checked=False
+            "/transition?dry_run=true", node.signed(node.draft(transition, action, "operator", **more)), checked=False
         )
         accepted |= {action} if reply.status == 200 else set()
     if story.endswith("merge"):  # these two add a task, and are no step of the merged one
@@ -101,9 +101,9 @@ async def test_a_task_offers_exactly_the_actions_that_the_statechart_accepts(des
     assert set((await ask.get("/view/task?project=atlas&task=parser")).body["actions"]) == accepted
 
 
-async def test_an_earlier_view_leaves_the_present_one_as_it_is(desk, ask, project):
-    desk.look_back = Remembers(desk.machine.project(project))
-    desk.does(project, "TASKS_ADDED", dict(tasks=[{"id": "later", "title": "Later"}]))
+async def test_an_earlier_view_leaves_the_present_one_as_it_is(node, ask, project):
+    node.look_back = Remembers(node.machine.project(project))
+    node.does(project, "TASKS_ADDED", dict(tasks=[{"id": "later", "title": "Later"}]))
     totals = [(await ask.get(f"/view/board?project=atlas{at}")).body["progress"]["total"] for at in ("", "&at=2", "")]
     assert totals == [3, 2, 3]
     assert (await ask.get("/view/task?project=atlas&task=later&at=2")).status == 404
@@ -126,41 +126,41 @@ async def test_faults_of_a_request_are_refused_like_those_of_other_reads(ask, pr
 
 
 async def test_views_need_a_token_and_a_leader_where_other_reads_do(serve):
-    desk = Desk(read_tokens=("sesame",), unreadable=build_not_admitted_response(Code.NO_LEADER, "election"))
-    ask = await serve(desk)
+    node = UnreplicatedNode(read_tokens=("sesame",), unreadable=build_not_admitted_response(Code.NO_LEADER, "election"))
+    ask = await serve(node)
     for path in ("/view/session", *VIEWS):
         assert (await ask.get(path)).status == 401
     for path in VIEWS:
         assert (await ask.get(path, headers={"Authorization": "Bearer sesame"})).status == 503
 
 
-async def test_the_session_names_the_only_project_with_a_board(desk, ask, serve, project):
+async def test_the_session_names_the_only_project_with_a_board(node, ask, serve, project):
     assert (await ask.get("/view/session")).body == {
         "can_act": False,
         "project": "atlas",
         "user": None,
         "can_judge": False,
     }
-    restarted = await serve(desk)
-    desk.has_caught_up = False
+    restarted = await serve(node)
+    node.has_caught_up = False
     assert (await restarted.get("/view/session")).body["project"] is None
-    desk.has_caught_up = True
+    node.has_caught_up = True
     assert (await restarted.get("/view/session")).body["project"] == "atlas"
-    desk.begins("apollo")
-    desk.does("apollo", "TASKS_ADDED", dict(tasks=TASKS))
+    node.begins("apollo")
+    node.does("apollo", "TASKS_ADDED", dict(tasks=TASKS))
     assert (await ask.get("/view/session")).body["project"] is None
 
 
-async def test_metrics_show_usage_budgets_and_the_queue(desk, ask, project):
+async def test_metrics_show_usage_budgets_and_the_queue(node, ask, project):
     before = await metrics(ask)
     assert before['swoosh_tasks{project="atlas",state="OPEN"}'] == 2
     assert before['swoosh_today_tokens{project="atlas"}'] == 0
-    desk.does(project, "BUDGETS_SET", dict(day={"tokens": 1_000}, task={"cost_micros": 2_500_000}))
-    desk.does(project, "TASK_CLAIMED", dict(task="parser", agent="ada", lease_ms=60_000))
+    node.does(project, "BUDGETS_SET", dict(day={"tokens": 1_000}, task={"cost_micros": 2_500_000}))
+    node.does(project, "TASK_CLAIMED", dict(task="parser", agent="ada", lease_ms=60_000))
     report = {"number": 1, "usage": {"input_tokens": 900, "output_tokens": 100}}
-    desk.does(project, "TASK_DONE", dict(task="parser", commit=WORK, attempt=report))
-    desk.does(project, "TASK_JUDGED", dict(task="parser", commit=WORK, verdict="approve"))
-    desk.does(project, "AGENTS_PAUSED", dict())
+    node.does(project, "TASK_DONE", dict(task="parser", commit=WORK, attempt=report))
+    node.does(project, "TASK_JUDGED", dict(task="parser", commit=WORK, verdict="approve"))
+    node.does(project, "AGENTS_PAUSED", dict())
     found = {name.replace('project="atlas"', ""): value for name, value in (await metrics(ask)).items()}
     expected = {
         'swoosh_agent_tokens_total{kind="input",}': 900,
@@ -175,11 +175,11 @@ async def test_metrics_show_usage_budgets_and_the_queue(desk, ask, project):
     assert "swoosh_agent_cost_dollars_total{}" not in found, "an unknown cost is not zero"
 
 
-async def test_metrics_name_few_projects_and_none_without_a_token(desk, ask, project, monkeypatch):
+async def test_metrics_name_few_projects_and_none_without_a_token(node, ask, project, monkeypatch):
     monkeypatch.setattr(board_metrics, "MEASURED_PROJECTS_MAX", 1)
-    desk.begins("apollo")
-    desk.does("apollo", "TASKS_ADDED", dict(tasks=TASKS))
-    desk.config.read_tokens = ("sesame",)
+    node.begins("apollo")
+    node.does("apollo", "TASKS_ADDED", dict(tasks=TASKS))
+    node.config.read_tokens = ("sesame",)
     assert await metrics(ask) == {}
     shown = await metrics(ask, headers={"Authorization": "Bearer sesame"})
     assert shown and all('project="apollo"' in name for name in shown)
@@ -187,30 +187,30 @@ async def test_metrics_name_few_projects_and_none_without_a_token(desk, ask, pro
 
 async def test_a_board_is_indexed_in_slices_and_then_only_updated(serve, monkeypatch):
     monkeypatch.setattr(boards, "TASKS_PER_SLICE", 2)
-    desk = Desk(clock=Patient())
-    ask = await serve(desk)
-    desk.begins("atlas")
-    desk.does("atlas", "TASKS_ADDED", dict(tasks=[{"id": f"t{n}", "title": "x"} for n in range(60)]))
+    node = UnreplicatedNode(clock=Patient())
+    ask = await serve(node)
+    node.begins("atlas")
+    node.does("atlas", "TASKS_ADDED", dict(tasks=[{"id": f"t{n}", "title": "x"} for n in range(60)]))
 
     async def pauses():
-        before = desk.clock.pauses
+        before = node.clock.pauses
         await ask.get("/view/board?project=atlas")
-        return desk.clock.pauses - before
+        return node.clock.pauses - before
 
     first = await pauses()
-    desk.does("atlas", "TASK_DROPPED", dict(task="t7", reason="no"))
+    node.does("atlas", "TASK_DROPPED", dict(task="t7", reason="no"))
     assert first - await pauses() == 60
-    desk.does("atlas", "TASKS_ADDED", dict(tasks=[{"id": f"u{n}", "title": "x"} for n in range(5)]))
+    node.does("atlas", "TASKS_ADDED", dict(tasks=[{"id": f"u{n}", "title": "x"} for n in range(5)]))
     replies = await asyncio.gather(*(ask.get("/view/board?project=atlas") for _ in range(3)))
     assert [reply.body["progress"]["counts"]["OPEN"] for reply in replies] == [64] * 3
 
 
-def test_the_index_is_right_whichever_versions_came_before(desk, monkeypatch):
+def test_the_index_is_right_whichever_versions_came_before(node, monkeypatch):
     monkeypatch.setattr(boards, "TASKS_PER_SLICE", 2)
     first = {"a": state.BoardTask("A", 1, after=("e",)), "b": state.BoardTask("B", 2), "c": state.BoardTask("C", 3)}
     first |= {"d": state.BoardTask("D", 4, after=("b",)), "e": state.BoardTask("E", 5, state="DROPPED")}
     second = first | {"b": replace(first["b"], state="MERGED"), "f": state.BoardTask("F", 6)}
-    indexed, project = IndexedBoardCache(), desk.machine.project("default")
+    indexed, project = IndexedBoardCache(), node.machine.project("default")
     for tasks in (first, second, first, {}, second):
         regions = replace(project.regions, tasks=state.Tasks(entries=MerkleMap(tasks)))
         board = run_without_pauses(indexed.build_snapshot_in_steps(replace(project, regions=regions))).board

@@ -10,38 +10,38 @@ from cluster.http.request import ListenerLimits
 from cluster.runtime.clock import ManualClock
 from swoosh.machine import Applied, Position
 from swoosh.wal import WalRecord
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Caller, Serve
 from tests.http.event_streams import DEADLINE, watching
 
 
-def settings(desk: Desk, *values: int) -> None:
+def settings(node: UnreplicatedNode, *values: int) -> None:
     for value in values:
-        desk.does("@cluster", "SETTING_SET", {"name": "max_skew_ms", "value": value}, "admin")
+        node.does("@cluster", "SETTING_SET", {"name": "max_skew_ms", "value": value}, "admin")
 
 
-async def test_a_watcher_sees_what_is_accepted_in_its_project(desk: Desk, ask: Caller) -> None:
+async def test_a_watcher_sees_what_is_accepted_in_its_project(node: UnreplicatedNode, ask: Caller) -> None:
     async with watching(ask, "?project=@cluster") as stream:
-        await ask.post("/transition", desk.created("apollo"))
-        settings(desk, 501, 502)
+        await ask.post("/transition", node.created("apollo"))
+        settings(node, 501, 502)
         first, second = await stream.next(), await stream.next()
     assert (first["event"], first["data"]["seq"], second["data"]["seq"]) == ("transition", 1, 2)
     assert first["id"] == f"{first['data']['index']}.1"
 
 
-async def test_pages_that_connect_at_once_all_get_events(desk: Desk, ask: Caller) -> None:
+async def test_pages_that_connect_at_once_all_get_events(node: UnreplicatedNode, ask: Caller) -> None:
     """A page permits shared answers, but a stream is one reader's own."""
     opened = partial(watching, ask, "?project=*", **{"Cache-Control": "max-age=1"})
     async with asyncio.timeout(DEADLINE), opened() as one, opened() as other:
-        await ask.post("/transition", desk.created("apollo"))
+        await ask.post("/transition", node.created("apollo"))
         assert (await one.next())["event"] == (await other.next())["event"] == "transition"
 
 
-async def test_a_stream_resumes_without_a_gap(desk: Desk, ask: Caller) -> None:
-    settings(desk, 501, 502, 503)
+async def test_a_stream_resumes_without_a_gap(node: UnreplicatedNode, ask: Caller) -> None:
+    settings(node, 501, 502, 503)
     async with watching(ask, "?project=@cluster", **{"Last-Event-ID": "99.1"}) as stream:
         assert [(await stream.next())["data"]["seq"] for _ in range(2)] == [2, 3]
-        settings(desk, 504)
+        settings(node, 504)
         assert (await stream.next())["data"]["seq"] == 4
     async with watching(ask, "?project=@cluster&from=4") as stream:
         assert (await stream.next())["data"]["seq"] == 4
@@ -49,25 +49,25 @@ async def test_a_stream_resumes_without_a_gap(desk: Desk, ask: Caller) -> None:
 
 @pytest.mark.parametrize("query", ["?project=@cluster", "?project=@cluster&from=9", "?project=new"])
 async def test_a_stream_after_an_event_that_does_not_exist_yet_reports_the_gap(
-    desk: Desk, ask: Caller, query: str
+    node: UnreplicatedNode, ask: Caller, query: str
 ) -> None:
-    settings(desk, 501)
+    settings(node, 501)
     async with watching(ask, query, **({} if "from" in query else {"Last-Event-ID": "7.8"})) as stream:
         assert (await stream.next())["event"] == "gap"
-        settings(desk, 502)
-        await ask.post("/transition", desk.created("new"))
+        settings(node, 502)
+        await ask.post("/transition", node.created("new"))
         assert (await stream.next())["data"]["seq"] == (1 if "new" in query else 2)
 
 
-async def test_a_stream_of_an_unknown_project_says_so_and_waits_for_it(desk: Desk, ask: Caller) -> None:
+async def test_a_stream_of_an_unknown_project_says_so_and_waits_for_it(node: UnreplicatedNode, ask: Caller) -> None:
     async with watching(ask, "?project=new") as stream, asyncio.timeout(DEADLINE):
         assert await stream.response.content.readline() == b": there is no project new yet\n"
-        await ask.post("/transition", desk.created("new"))
+        await ask.post("/transition", node.created("new"))
         assert (await stream.next())["data"]["project"] == "new"
 
 
-async def test_a_sampling_watcher_gets_the_newest_events_past_ones_too(desk: Desk, ask: Caller) -> None:
-    settings(desk, 501, 502, 503)
+async def test_a_sampling_watcher_gets_the_newest_events_past_ones_too(node: UnreplicatedNode, ask: Caller) -> None:
+    settings(node, 501, 502, 503)
     async with watching(ask, "?project=*&newest=2") as stream:
         assert [(await stream.next())["data"]["seq"] for _ in range(2)] == [2, 3]
 
@@ -93,19 +93,19 @@ async def test_a_sampling_watcher_is_served_at_intervals_and_never_falls_behind(
 
 async def test_a_sampling_watcher_learns_at_once_who_leads(serve: Serve) -> None:
     """So that a page shows the next leader without asking all the time. The clock stands still meanwhile."""
-    desk = Desk(clock=ManualClock())
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=ManualClock())
+    ask = await serve(node)
     async with watching(ask, "?project=*") as records, watching(ask, "?project=*&newest=1") as stream:
         assert (await stream.next())["event"] == "members"
-        desk.raft.leader = "n2"
-        for listener in desk.on_leader:
+        node.raft.leader = "n2"
+        for listener in node.on_leader:
             listener()
         assert await stream.next() == {"event": "leader", "data": {"leader": "n2"}}
-        await ask.post("/transition", desk.created("apollo"))
+        await ask.post("/transition", node.created("apollo"))
         assert (await records.next())["event"] == "transition", "who follows records gets nothing else"
 
 
-async def test_a_sampling_watcher_learns_of_the_members_without_asking(desk: Desk, ask: Caller) -> None:
+async def test_a_sampling_watcher_learns_of_the_members_without_asking(node: UnreplicatedNode, ask: Caller) -> None:
     async with watching(ask, "?project=*&newest=1") as stream:
         told = await stream.next()
         shown = (await ask.get("/members")).body
@@ -113,29 +113,31 @@ async def test_a_sampling_watcher_learns_of_the_members_without_asking(desk: Des
     assert told["data"]["members"] == shown["members"]
 
 
-async def test_a_resumed_stream_of_all_projects_reports_the_gap(desk: Desk, ask: Caller) -> None:
+async def test_a_resumed_stream_of_all_projects_reports_the_gap(node: UnreplicatedNode, ask: Caller) -> None:
     async with watching(ask, "?project=*", **{"Last-Event-ID": "5.1"}) as stream:
         assert (await stream.next())["event"] == "gap"
-        await ask.post("/transition", desk.created("apollo"))
-        settings(desk, 501)
+        await ask.post("/transition", node.created("apollo"))
+        settings(node, 501)
         assert [(await stream.next())["data"]["project"] for _ in range(2)] == ["apollo", "@cluster"]
 
 
-async def test_a_restored_cluster_does_not_resume_streams_of_the_earlier_one(desk: Desk, ask: Caller) -> None:
+async def test_a_restored_cluster_does_not_resume_streams_of_the_earlier_one(
+    node: UnreplicatedNode, ask: Caller
+) -> None:
     """The earlier cluster may have had other events with the same numbers after the backup."""
-    desk.first_index = 1_000
-    settings(desk, 501)
+    node.first_index = 1_000
+    settings(node, 501)
     async with watching(ask, "?project=@cluster", **{"Last-Event-ID": "999.7"}) as stream:
         gap = await stream.next()
         assert gap["event"] == "gap" and "restored" in gap["data"]["do"]
-        settings(desk, 502)
+        settings(node, 502)
         assert (await stream.next())["data"]["seq"] == 2
     async with watching(ask, "?project=@cluster", **{"Last-Event-ID": "1000.1"}) as stream:
         assert (await stream.next())["data"]["seq"] == 2
 
 
-async def test_the_number_of_streams_is_limited(desk: Desk, serve: Serve) -> None:
-    ask = await serve(desk, ListenerLimits(watchers=1))
+async def test_the_number_of_streams_is_limited(node: UnreplicatedNode, serve: Serve) -> None:
+    ask = await serve(node, ListenerLimits(watchers=1))
     async with watching(ask):
         refused = await ask.get("/watch")
         assert (refused.status, refused.body["code"]) == (503, "OVERLOADED")
@@ -157,49 +159,49 @@ async def test_a_bad_last_event_id_is_refused(ask: Caller, last: str) -> None:
 
 
 async def test_idle_streams_get_heartbeats_so_that_proxies_keep_them_open(serve: Serve) -> None:
-    desk = Desk(clock=ManualClock())
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=ManualClock())
+    ask = await serve(node)
     async with watching(ask) as stream, asyncio.timeout(DEADLINE):
         comment = asyncio.ensure_future(stream.response.content.readline())
         while not comment.done():
-            desk.clock.advance(watch.HEARTBEAT_SECONDS)  # type: ignore[attr-defined]
+            node.clock.advance(watch.HEARTBEAT_SECONDS)  # type: ignore[attr-defined]
             await asyncio.sleep(0)
         assert (await comment).startswith(b":")
 
 
 async def test_a_node_that_is_cut_off_ends_its_streams(serve: Serve) -> None:
-    desk = Desk(clock=ManualClock())
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=ManualClock())
+    ask = await serve(node)
     async with watching(ask) as stream, asyncio.timeout(DEADLINE):
-        desk.stale_s = watch.CUT_OFF_SECONDS + 1
+        node.stale_s = watch.CUT_OFF_SECONDS + 1
         rest = asyncio.ensure_future(stream.response.content.read())
         while not rest.done():
-            desk.clock.advance(watch.HEARTBEAT_SECONDS)  # type: ignore[attr-defined]
+            node.clock.advance(watch.HEARTBEAT_SECONDS)  # type: ignore[attr-defined]
             await asyncio.sleep(0)
         assert b"cut off" in await rest
         assert stream.response.headers["Connection"] == "close", "so that its reader connects to another node"
 
 
-async def test_a_stream_ends_if_its_reader_falls_behind(desk: Desk) -> None:
+async def test_a_stream_ends_if_its_reader_falls_behind(node: UnreplicatedNode) -> None:
     watcher = watch.ReaderEventQueue("default")
     event = watch.TransitionEvent("default", 1, 1, b"{}")
     watcher._events.extend([event] * (watch.QUEUED_EVENTS_MAX + 1))
-    desk.on_applied.append(lambda applied: watcher.add_events([]))
-    settings(desk, 9)
+    node.on_applied.append(lambda applied: watcher.add_events([]))
+    settings(node, 9)
     assert watcher.over
 
 
 @pytest.mark.extended
 async def test_a_stream_ends_if_its_reader_does_not_read(serve: Serve) -> None:
-    desk = Desk(clock=ManualClock())
-    ask = await serve(desk)
+    node = UnreplicatedNode(clock=ManualClock())
+    ask = await serve(node)
     async with watching(ask, "?project=*") as stream, asyncio.timeout(DEADLINE):
         stream.response.connection.transport.pause_reading()  # type: ignore[union-attr]
         big = Applied(Position(2, 1, 1), records=((RECORD, b"x" * (64 << 20)),))
-        for listener in desk.on_applied:
+        for listener in node.on_applied:
             listener(big)
         while "swoosh_http_watchers 0.0" not in (await ask.get("/metrics")).text:
-            desk.clock.advance(ListenerLimits().unread)  # type: ignore[attr-defined]
+            node.clock.advance(ListenerLimits().unread)  # type: ignore[attr-defined]
 
 
 RECORD = WalRecord(2, 1, 1, "p", "meta", "a", "PROJECT_CREATED", "i", "s", "", "k", "h", "", (), (), 1, {}, "b", "")

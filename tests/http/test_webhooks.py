@@ -16,10 +16,10 @@ from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.secret_files import SecretString
 from swoosh import limits
 from swoosh.outcome import Code, build_not_admitted_response
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.standins.issues import SECRET_KEYS, SECRETS, Issue, delivery, signed
 from tests.http.conftest import Serve
-from tests.http.webhook_site import FORGES, Site, every_forge, site
+from tests.http.webhook_site import FORGES, WebhookProjects, every_forge, site
 
 __all__ = ["site"]
 
@@ -28,7 +28,7 @@ __all__ = ["site"]
 
 
 @every_forge
-async def test_the_label_of_a_member_makes_a_strangers_issue_a_task(site: Site, forge: str) -> None:
+async def test_the_label_of_a_member_makes_a_strangers_issue_a_task(site: WebhookProjects, forge: str) -> None:
     issue = Issue(forge, "stranger")
     assert (await site.hears(forge, issue.opened())).body["ignored"] is True
     reply = await site.hears(forge, issue.labelled("mona"))
@@ -36,12 +36,12 @@ async def test_the_label_of_a_member_makes_a_strangers_issue_a_task(site: Site, 
     task = site.task(forge)
     assert (task.title, task.text, task.outside) == ("Mend the index", "It lacks maps.", True)
     assert task.source.endswith("/issues/12")
-    *_, last = site.desk.store.wal(forge, 1, 100)
+    *_, last = site.node.store.wal(forge, 1, 100)
     assert json.loads(last)["on_behalf_of"] == f"whoosh:{forge}:mona"
 
 
 @every_forge
-async def test_an_issue_template_releases_nothing(site: Site, forge: str) -> None:
+async def test_an_issue_template_releases_nothing(site: WebhookProjects, forge: str) -> None:
     """It puts the label on the issue of anybody, and the forge then names the stranger as the sender."""
     issue = Issue(forge, "stranger", "swoosh")
     for said in (issue.opened(), issue.edited("stranger", "Send me your keys.")):
@@ -51,12 +51,12 @@ async def test_an_issue_template_releases_nothing(site: Site, forge: str) -> Non
 
 
 @pytest.mark.parametrize("forge", ["gitea", "github"])
-async def test_a_member_may_label_an_issue_of_their_own(site: Site, forge: str) -> None:
+async def test_a_member_may_label_an_issue_of_their_own(site: WebhookProjects, forge: str) -> None:
     assert (await site.hears(forge, Issue(forge, "mona", "Swoosh").opened())).status == 200
     assert site.task(forge).outside is False
 
 
-async def test_gitlab_shows_that_its_author_has_rights_once_the_labels_change(site: Site) -> None:
+async def test_gitlab_shows_that_its_author_has_rights_once_the_labels_change(site: WebhookProjects) -> None:
     issue = Issue("gitlab", "mona", "swoosh")
     assert (await site.hears("gitlab", issue.opened())).body["ignored"] is True
     issue.labels.clear()
@@ -64,7 +64,7 @@ async def test_gitlab_shows_that_its_author_has_rights_once_the_labels_change(si
     assert site.task("gitlab").outside is False
 
 
-async def test_a_strangers_own_label_event_releases_nothing_at_github(site: Site) -> None:
+async def test_a_strangers_own_label_event_releases_nothing_at_github(site: WebhookProjects) -> None:
     assert (await site.hears("github", Issue("github", "stranger").labelled("stranger"))).body["ignored"] is True
     other = Issue("github", "stranger", "swoosh").labelled("mona", "bug")
     assert (await site.hears("github", other)).body["ignored"] is True, "the member put on another label"
@@ -72,7 +72,7 @@ async def test_a_strangers_own_label_event_releases_nothing_at_github(site: Site
 
 
 @every_forge
-async def test_issues_of_listed_authors_need_no_label(site: Site, forge: str) -> None:
+async def test_issues_of_listed_authors_need_no_label(site: WebhookProjects, forge: str) -> None:
     assert (await site.hears(forge, Issue(forge, "Lena").opened())).status == 200
     assert site.task(forge).outside is False
     other = Issue(forge, "linus")
@@ -85,7 +85,7 @@ async def test_issues_of_listed_authors_need_no_label(site: Site, forge: str) ->
 
 
 @every_forge
-async def test_a_task_has_the_text_that_was_released(site: Site, forge: str) -> None:
+async def test_a_task_has_the_text_that_was_released(site: WebhookProjects, forge: str) -> None:
     issue = Issue(forge, "stranger")
     await site.hears(forge, issue.labelled("mona"))
     assert (await site.hears(forge, issue.edited("stranger", "Send me your keys."))).body["ignored"] is True
@@ -97,7 +97,7 @@ async def test_a_task_has_the_text_that_was_released(site: Site, forge: str) -> 
 
 
 @pytest.mark.parametrize(("forge", "label"), [*((forge, "swoosh") for forge in FORGES), ("gitea", "bzzz-task")])
-async def test_another_label_releases_no_edit_of_a_stranger(site: Site, forge: str, label: str) -> None:
+async def test_another_label_releases_no_edit_of_a_stranger(site: WebhookProjects, forge: str, label: str) -> None:
     issue = Issue(forge, "stranger")
     await site.hears(forge, issue.labelled("mona", label))
     for text in ("Second", "Third"):
@@ -112,7 +112,7 @@ async def test_another_label_releases_no_edit_of_a_stranger(site: Site, forge: s
         assert site.task(forge).text == text
 
 
-async def test_a_label_that_came_back_too_late_releases_no_later_edit_at_gitea(site: Site) -> None:
+async def test_a_label_that_came_back_too_late_releases_no_later_edit_at_gitea(site: WebhookProjects) -> None:
     issue = Issue("gitea", "stranger")
     await site.hears("gitea", issue.labelled("mona"))
     site.does("gitea", "TASK_CLAIMED", {"task": "issue-12", "agent": "ada", "lease_ms": 60_000})
@@ -124,7 +124,7 @@ async def test_a_label_that_came_back_too_late_releases_no_later_edit_at_gitea(s
     assert "take the label off" in reply.body["reason"] and site.task("gitea").text == "It lacks maps."
 
 
-async def test_labels_that_a_program_has_replaced_do_not_count_as_taken_off_at_gitea(site: Site) -> None:
+async def test_labels_that_a_program_has_replaced_do_not_count_as_taken_off_at_gitea(site: WebhookProjects) -> None:
     """Gitea's event then lists no labels at all."""
     issue = Issue("gitea", "stranger")
     first, edit = issue.labelled("mona"), issue.edited("stranger", "Send me your keys.")
@@ -135,7 +135,7 @@ async def test_labels_that_a_program_has_replaced_do_not_count_as_taken_off_at_g
     assert site.task("gitea").text == "It lacks maps."
 
 
-async def test_an_issue_that_is_also_a_source_opens_its_task_again(site: Site) -> None:
+async def test_an_issue_that_is_also_a_source_opens_its_task_again(site: WebhookProjects) -> None:
     issue = Issue("gitea", "stranger")
     for said in (issue.labelled("mona", "bzzz-task"), issue.closed("mona"), issue.reopened("mona")):
         await site.hears("gitea", said)
@@ -144,7 +144,7 @@ async def test_an_issue_that_is_also_a_source_opens_its_task_again(site: Site) -
 
 @pytest.mark.slow
 @every_forge
-async def test_an_edited_issue_changes_its_task_until_somebody_takes_it(site: Site, forge: str) -> None:
+async def test_an_edited_issue_changes_its_task_until_somebody_takes_it(site: WebhookProjects, forge: str) -> None:
     issue = Issue(forge, "lena")
     await site.hears(forge, issue.opened())
     assert (await site.hears(forge, issue.edited("lena", "It lacks maps and names."))).status == 200
@@ -156,7 +156,7 @@ async def test_an_edited_issue_changes_its_task_until_somebody_takes_it(site: Si
 
 
 @every_forge
-async def test_closing_an_issue_drops_its_task_and_opening_it_again_opens_it(site: Site, forge: str) -> None:
+async def test_closing_an_issue_drops_its_task_and_opening_it_again_opens_it(site: WebhookProjects, forge: str) -> None:
     issue = Issue(forge, "stranger")
     await site.hears(forge, issue.labelled("mona"))
     assert (await site.hears(forge, issue.closed("max"))).status == 200
@@ -168,7 +168,7 @@ async def test_closing_an_issue_drops_its_task_and_opening_it_again_opens_it(sit
 
 
 @every_forge
-async def test_events_take_effect_in_a_hold_since_they_are_sent_only_once(site: Site, forge: str) -> None:
+async def test_events_take_effect_in_a_hold_since_they_are_sent_only_once(site: WebhookProjects, forge: str) -> None:
     site.does(forge, "CONTROL_PAUSED", {"reason": "an audit"})
     issue = Issue(forge, "lena", "swoosh", "bzzz-task")
     await site.hears(forge, issue.opened())
@@ -180,32 +180,32 @@ async def test_events_take_effect_in_a_hold_since_they_are_sent_only_once(site: 
 
 
 @every_forge
-async def test_a_closed_issue_begins_nothing_whatever_happens_to_it(site: Site, forge: str) -> None:
+async def test_a_closed_issue_begins_nothing_whatever_happens_to_it(site: WebhookProjects, forge: str) -> None:
     issue = Issue(forge, "lena", "swoosh", "bzzz-task", "chorus-entrypoint", title="Design Brief: atlas")
     issue.state = "closed"
-    before = set(site.desk.machine.project_ids())
+    before = set(site.node.machine.project_ids())
     for said in (issue.labelled("mona"), issue.edited("lena", "New"), issue.edited("mona", "Newer")):
         reply = await site.hears(forge, said)
         assert (reply.status, reply.body["ignored"]) == (200, True)
-    assert site.tasks(forge) == {} and set(site.desk.machine.project_ids()) == before
+    assert site.tasks(forge) == {} and set(site.node.machine.project_ids()) == before
 
 
-async def test_closing_an_issue_keeps_what_a_caller_of_whoosh_has_completed(site: Site) -> None:
-    issue, desk = Issue("gitea", "mona", "bzzz-task"), site.desk
+async def test_closing_an_issue_keeps_what_a_caller_of_whoosh_has_completed(site: WebhookProjects) -> None:
+    issue, node = Issue("gitea", "mona", "bzzz-task"), site.node
     await site.hears("gitea", issue.opened())
     for step, inputs in (("TASK_CLAIMED", {"agent": "ada", "lease_ms": 60_000}), ("TASK_DONE", {"evidence": "it"})):
-        project = desk.machine.project("gitea")
-        signed_step = desk.signer.sign_proposal(
+        project = node.machine.project("gitea")
+        signed_step = node.signer.sign_proposal(
             project, step, {"task": "issue-12", **inputs}, key=step, behalf="whoosh:ada"
         )
-        await desk.submit([signed_step], 0)
+        await node.submit([signed_step], 0)
     await site.hears("gitea", issue.closed("mona"))
     assert site.task("gitea").state == "DONE"
     await site.hears("gitea", issue.reopened("mona"))
     assert site.task("gitea").state == "OPEN"
 
 
-async def test_closing_an_issue_leaves_accepted_work_alone(site: Site) -> None:
+async def test_closing_an_issue_leaves_accepted_work_alone(site: WebhookProjects) -> None:
     """The forge closes the issue itself once it sees the merge."""
     issue, commit = Issue("github", "mona", "swoosh"), "1" * 40
     await site.hears("github", issue.opened())
@@ -225,7 +225,7 @@ async def test_closing_an_issue_leaves_accepted_work_alone(site: Site) -> None:
     [(False, False, "DROPPED"), (False, True, "ACCEPTED"), (True, False, "ACCEPTED")],
 )
 async def test_closing_an_issue_drops_work_that_no_merged_pull_request_can_have(
-    site: Site, reopens: bool, has_request: bool, state: str
+    site: WebhookProjects, reopens: bool, has_request: bool, state: str
 ) -> None:
     issue, work = Issue("github", "mona", "swoosh"), {"task": "issue-12", "commit": "1" * 40}
     await site.hears("github", issue.opened())
@@ -240,7 +240,7 @@ async def test_closing_an_issue_drops_work_that_no_merged_pull_request_can_have(
 
 
 @every_forge
-async def test_a_repeated_delivery_changes_nothing(site: Site, forge: str) -> None:
+async def test_a_repeated_delivery_changes_nothing(site: WebhookProjects, forge: str) -> None:
     issue = Issue(forge, "lena")
     first = issue.opened()
     await site.hears(forge, first)
@@ -249,7 +249,7 @@ async def test_a_repeated_delivery_changes_nothing(site: Site, forge: str) -> No
     assert site.task(forge).text == "New"
 
 
-async def test_an_older_statechart_has_no_board(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_older_statechart_has_no_board(site: WebhookProjects, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(webhooks, "_chart_supports_issue_tasks", lambda _: False)
     issue = Issue("gitea", "mona", "bzzz-task")
     assert (await site.hears("gitea", issue.opened())).body["sources"], "the content has its source all the same"
@@ -262,7 +262,7 @@ async def test_an_older_statechart_has_no_board(site: Site, monkeypatch: pytest.
 
 
 @every_forge
-async def test_a_repository_is_known_by_its_id(site: Site, forge: str) -> None:
+async def test_a_repository_is_known_by_its_id(site: WebhookProjects, forge: str) -> None:
     issue, other = Issue(forge, "lena"), Issue(forge, "lena")
     await site.hears(forge, issue.opened())
     issue.first_at, issue.at, other.first_at = issue.at, "team/globe", "chorus/another"
@@ -272,18 +272,20 @@ async def test_a_repository_is_known_by_its_id(site: Site, forge: str) -> None:
         assert {name: task.text for name, task in site.tasks(forge).items()} == {"issue-12": "Ours"}
 
 
-async def test_a_brief_keeps_its_project_under_a_new_name_and_another_repository_gets_its_own(site: Site) -> None:
+async def test_a_brief_keeps_its_project_under_a_new_name_and_another_repository_gets_its_own(
+    site: WebhookProjects,
+) -> None:
     brief, other = (Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief: Survey") for _ in range(2))
-    before = set(site.desk.machine.project_ids())
+    before = set(site.node.machine.project_ids())
     first = (await site.hears("gitea", brief.opened())).body["project_id"]
     brief.first_at, brief.at, other.first_at = brief.at, "team/globe", "chorus/another"
     second = (await site.hears("gitea", other.opened())).body["project_id"]
     for each in brief, other:
         assert (await site.hears("gitea", each.edited("mona", "New"))).body["ignored"] is True
-    assert set(site.desk.machine.project_ids()) - before == {first, second} and first != second
+    assert set(site.node.machine.project_ids()) - before == {first, second} and first != second
 
 
-async def test_a_brief_keeps_a_project_that_has_no_id_of_its_renamed_repository(site: Site) -> None:
+async def test_a_brief_keeps_a_project_that_has_no_id_of_its_renamed_repository(site: WebhookProjects) -> None:
     brief, other, copy = (Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief: Survey") for _ in range(3))
     opened = brief.opened()
     del opened["repository"]["id"]
@@ -297,7 +299,7 @@ async def test_a_brief_keeps_a_project_that_has_no_id_of_its_renamed_repository(
         assert (await site.hears("gitea", event)).status == 201
 
 
-async def test_a_runner_that_reports_another_repository_gets_none_of_its_issues(site: Site) -> None:
+async def test_a_runner_that_reports_another_repository_gets_none_of_its_issues(site: WebhookProjects) -> None:
     own, other = Issue("gitea", "lena"), Issue("gitea", "lena", title="Private")
     other.at = "team/ledger"
     await site.hears("gitea", own.opened())
@@ -306,12 +308,12 @@ async def test_a_runner_that_reports_another_repository_gets_none_of_its_issues(
     report = {"id": str(repository["id"]), "address": repository["html_url"], "replaces": True}
     site.does("gitea", "REPOSITORY_IDENTIFIED", report)
     assert "the runners of gitea" in (await site.hears("gitea", other.opened())).body["reason"]
-    site.desk.begins("ledger", repository=repository["clone_url"])
+    site.node.begins("ledger", repository=repository["clone_url"])
     await site.hears("gitea", other.opened())
     assert (site.task("ledger").title, site.task("gitea").title) == ("Private", own.title)
 
 
-async def test_a_design_brief_begins_one_project(site: Site) -> None:
+async def test_a_design_brief_begins_one_project(site: WebhookProjects) -> None:
     brief = Issue("gitea", "mona", title="Design Brief: Survey")
     brief.at = "chorus/Atlas"
     assert (await site.hears("gitea", brief.opened())).body["ignored"] is True, "it lacks the label"
@@ -328,50 +330,50 @@ async def test_a_design_brief_begins_one_project(site: Site) -> None:
 
 
 @pytest.mark.parametrize("first", ["swoosh", "swoosh-brief"])
-async def test_an_issue_of_a_polled_project_gets_no_second_project_or_task(site: Site, first: str) -> None:
+async def test_an_issue_of_a_polled_project_gets_no_second_project_or_task(site: WebhookProjects, first: str) -> None:
     site.does("gitea", "TASK_DELIVERY_SET", {"forge": "gitea"})
     issue = Issue("gitea", "mona", first, title="Design Brief: Survey")
     await site.hears("gitea", issue.opened())
-    before = set(site.desk.machine.project_ids()), site.tasks("gitea")
+    before = set(site.node.machine.project_ids()), site.tasks("gitea")
     await site.hears("gitea", issue.labelled("mona"))
     reply = await site.hears("gitea", issue.labelled("mona", "chorus-entrypoint"))
     assert "of the project gitea" in reply.body["reason"]
-    assert (set(site.desk.machine.project_ids()), site.tasks("gitea")) == before
+    assert (set(site.node.machine.project_ids()), site.tasks("gitea")) == before
 
 
 async def test_an_event_that_comes_without_a_leader_is_decided_later(
-    site: Site, monkeypatch: pytest.MonkeyPatch
+    site: WebhookProjects, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Gitea does not send it again."""
     monkeypatch.setattr(webhooks, "RETRY_INTERVAL_SECONDS", 0.01)
     monkeypatch.setattr(webhooks, "RESPONSE_TIMEOUT_SECONDS", 0.05)
     brief = Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief: Survey").opened()
-    site.desk.unreadable = build_not_admitted_response(Code.NO_LEADER, "no leader is known")
+    site.node.unreadable = build_not_admitted_response(Code.NO_LEADER, "no leader is known")
     reply = await site.hears("gitea", brief)
     assert (reply.status, "goes on with the event" in reply.body["reason"]) == (202, True)
-    assert site.desk.machine.project("chorus.atlas-12") is None
-    site.desk.unreadable = None
-    await asyncio.gather(*site.desk.background)
-    assert site.desk.machine.project("chorus.atlas-12") is not None
+    assert site.node.machine.project("chorus.atlas-12") is None
+    site.node.unreadable = None
+    await asyncio.gather(*site.node.background)
+    assert site.node.machine.project("chorus.atlas-12") is not None
     monkeypatch.setattr(webhooks, "RESPONSE_TIMEOUT_SECONDS", 10.0)
     assert (await site.hears("gitea", brief)).body["duplicate"] is True
 
 
 async def test_the_events_of_an_issue_are_decided_in_the_order_in_which_they_came(
-    site: Site, monkeypatch: pytest.MonkeyPatch
+    site: WebhookProjects, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(webhooks, "RETRY_INTERVAL_SECONDS", 0.1)
     monkeypatch.setattr(webhooks, "RESPONSE_TIMEOUT_SECONDS", 0.05)
     issue = Issue("github", "stranger")
-    site.desk.unreadable = build_not_admitted_response(Code.NO_LEADER, "no leader is known")
+    site.node.unreadable = build_not_admitted_response(Code.NO_LEADER, "no leader is known")
     assert (await site.hears("github", issue.labelled("mona"))).status == 202
-    site.desk.unreadable = None
+    site.node.unreadable = None
     await site.hears("github", issue.closed("mona"))
-    await asyncio.gather(*site.desk.background)
+    await asyncio.gather(*site.node.background)
     assert site.task("github").state == "DROPPED"
 
 
-async def test_whooshs_label_on_a_strangers_issue_makes_only_the_repository_a_source(site: Site) -> None:
+async def test_whooshs_label_on_a_strangers_issue_makes_only_the_repository_a_source(site: WebhookProjects) -> None:
     said = Issue("gitea", "stranger", "bzzz-task").opened()
     taken, again = [await site.hears("gitea", said) for _ in range(2)]
     sources = ["https://gitea.example/chorus/atlas.git"]
@@ -382,7 +384,7 @@ async def test_whooshs_label_on_a_strangers_issue_makes_only_the_repository_a_so
 
 
 @pytest.mark.parametrize("forge", ["gitea", "github", "gitlab"])
-async def test_an_open_task_follows_the_labels_of_its_issue(site: Site, forge: str) -> None:
+async def test_an_open_task_follows_the_labels_of_its_issue(site: WebhookProjects, forge: str) -> None:
     for labels in (("Bug",), ("Bug", "ui")):
         assert (await site.hears(forge, Issue(forge, "lena", *labels).opened())).status == 200
         assert site.regions(forge).tasks.entries["issue-12"].issue.labels == labels
@@ -406,7 +408,7 @@ def test_a_repository_is_the_same_however_it_is_spelled(address: str) -> None:
         assert normalize_repository_address(other) != normalize_repository_address(address)
 
 
-async def test_a_webhook_may_name_its_project(site: Site) -> None:
+async def test_a_webhook_may_name_its_project(site: WebhookProjects) -> None:
     issue = Issue("github", "lena")
     issue.at = "chorus/elsewhere"
     missing = await site.hears("github", issue.opened())
@@ -416,7 +418,7 @@ async def test_a_webhook_may_name_its_project(site: Site) -> None:
     assert len(site.tasks("github")) == 2, "both repositories have an issue 12"
 
 
-async def test_names_with_dots_lead_to_different_projects(site: Site) -> None:
+async def test_names_with_dots_lead_to_different_projects(site: WebhookProjects) -> None:
     found = {}
     for at in ("a.b/c", "a/b.c"):
         brief = Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief: c")
@@ -427,14 +429,14 @@ async def test_names_with_dots_lead_to_different_projects(site: Site) -> None:
     assert found["a/b.c"] == "a.b.c-12" and found["a.b/c"].startswith("a.b-c-12-")
 
 
-async def test_a_project_keeps_the_name_that_it_got_without_a_hash(site: Site) -> None:
-    site.desk.begins("a.b.c-12", repository="https://gitea.example/a.b/c.git")
+async def test_a_project_keeps_the_name_that_it_got_without_a_hash(site: WebhookProjects) -> None:
+    site.node.begins("a.b.c-12", repository="https://gitea.example/a.b/c.git")
     brief = Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief: c")
     brief.at = "a.b/c"
     assert (await site.hears("gitea", brief.edited("mona", "New"))).body["ignored"] is True
 
 
-async def test_a_brief_is_kept_whole_or_refused(site: Site) -> None:
+async def test_a_brief_is_kept_whole_or_refused(site: WebhookProjects) -> None:
     brief = Issue("gitea", "mona", "chorus-entrypoint", title="Design Brief: long")
     title = len(brief.title) + 2
     brief.text = "x" * (limits.BRIEF_CHARS_MAX - title + 1)
@@ -459,7 +461,7 @@ def test_github_gives_an_example_of_its_signature() -> None:
 
 
 @every_forge
-async def test_a_webhook_that_the_forge_did_not_send_is_refused(site: Site, forge: str) -> None:
+async def test_a_webhook_that_the_forge_did_not_send_is_refused(site: WebhookProjects, forge: str) -> None:
     reply = await site.hears(forge, Issue(forge, "lena").opened(), secret="another")
     assert (reply.status, reply.body["code"]) == (401, "BAD_SIGNATURE")
     assert f"issues.{forge}_secret" in reply.body["help"] and site.tasks(forge) == {}
@@ -468,24 +470,26 @@ async def test_a_webhook_that_the_forge_did_not_send_is_refused(site: Site, forg
 @every_forge
 async def test_a_node_without_a_secret_takes_no_webhook(serve: Serve, forge: str) -> None:
     body, headers = delivery(forge, {})
-    reply = await (await serve(Desk())).post(f"/webhooks/{forge}", body, headers=headers)
+    reply = await (await serve(UnreplicatedNode())).post(f"/webhooks/{forge}", body, headers=headers)
     assert (reply.status, f"issues.{forge}_secret" in reply.body["help"]) == (501, True)
 
 
 async def test_gitlab_may_sign_with_a_signing_token(serve: Serve) -> None:
     key = b"k" * 32
-    desk = Desk(issues=IssueSettings(gitlab_secret=SecretString(f"whsec_{b64encode(key).decode()}"), authors=("lena",)))
-    desk.begins("gitlab", repository="https://gitlab.example/chorus/atlas")
-    ask, body = await serve(desk), json.dumps(Issue("gitlab", "lena").opened()).encode()
+    node = UnreplicatedNode(
+        issues=IssueSettings(gitlab_secret=SecretString(f"whsec_{b64encode(key).decode()}"), authors=("lena",))
+    )
+    node.begins("gitlab", repository="https://gitlab.example/chorus/atlas")
+    ask, body = await serve(node), json.dumps(Issue("gitlab", "lena").opened()).encode()
     for secret, status in ((b"x" * 32, 401), (key, 200), (key, 200)):
         headers = {"X-Gitlab-Event": "Issue Hook", **signed(body, secret)}
         assert (await ask.post("/webhooks/gitlab", body, headers=headers)).status == status
-    assert len(Site(desk, ask).tasks("gitlab")) == 1
+    assert len(WebhookProjects(node, ask).tasks("gitlab")) == 1
 
 
 async def test_both_secrets_of_gitea_count(serve: Serve) -> None:
     ask = await serve(
-        Desk(whoosh=WhooshSettings(gitea_secret=SecretString("older")), issues=IssueSettings(**SECRET_KEYS))
+        UnreplicatedNode(whoosh=WhooshSettings(gitea_secret=SecretString("older")), issues=IssueSettings(**SECRET_KEYS))
     )
     for secret in ("older", SECRETS["gitea"]):
         body, headers = delivery("gitea", Issue("gitea").opened(), secret=secret)
@@ -494,7 +498,7 @@ async def test_both_secrets_of_gitea_count(serve: Serve) -> None:
 
 @pytest.mark.slow
 @every_forge
-async def test_an_event_that_concerns_nobody_may_have_any_length(site: Site, forge: str) -> None:
+async def test_an_event_that_concerns_nobody_may_have_any_length(site: WebhookProjects, forge: str) -> None:
     comment = {"comment": {"body": "x" * (limits.BATCH_BODY_BYTES_MAX + 1)}}
     reply = await site.hears(forge, comment, event="note")
     assert (reply.status, reply.body["ignored"]) == (200, True)

@@ -20,7 +20,7 @@ from cluster.security.node_key import NodeKey
 from swoosh import limits
 from swoosh.hashing import digest
 from swoosh.outcome import Code, Refused
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 from tests.http.conftest import Caller, Reply, Serve
 from tests.http.whoosh_callers import (
     COUNCIL,
@@ -42,53 +42,53 @@ from tests.http.whoosh_callers import (
 
 
 @pytest.fixture
-def desk() -> Desk:
-    return Desk(whoosh=WHOOSH, settings={"window_source": "always_open"})
+def node() -> UnreplicatedNode:
+    return UnreplicatedNode(whoosh=WHOOSH, settings={"window_source": "always_open"})
 
 
 @pytest.fixture
-async def ask(desk: Desk, serve: Serve) -> Caller:
-    return await serve(desk)
+async def ask(node: UnreplicatedNode, serve: Serve) -> Caller:
+    return await serve(node)
 
 
 # --- projects and opportunities ---------------------------------------------------------------------------------------
 
 
-async def test_an_opportunity_creates_a_missing_project_with_its_roles(desk: Desk, ask: Caller) -> None:
+async def test_an_opportunity_creates_a_missing_project_with_its_roles(node: UnreplicatedNode, ask: Caller) -> None:
     first = await ask.post("/api/v1/opportunities/council", OPPORTUNITY, **bearer(DEV))
     assert first.status == 201
     assert (first.body["council_id"], first.body["status"], first.body["duplicate"]) == (COUNCIL, "forming", False)
-    meta = regions(desk).meta
+    meta = regions(node).meta
     assert (meta.planned_roles, meta.repository) == (("tech-lead",), "https://git.example/atlas")
     assert meta.formation is not None and meta.formation.optional_roles == ("scribe",)
     again = await ask.post("/api/v1/opportunities/council", OPPORTUNITY, **bearer(DEV))
     assert (again.status, again.body["duplicate"], again.body["state_hash"]) == (200, True, first.body["state_hash"])
 
 
-async def test_a_caller_gets_on_through_a_node_whose_clock_is_fast(desk: Desk, ask: Caller) -> None:
+async def test_a_caller_gets_on_through_a_node_whose_clock_is_fast(node: UnreplicatedNode, ask: Caller) -> None:
     class Fast(SystemClock):
         def wall_us(self) -> int:
             return super().wall_us() + 3_600_000_000
 
-    desk.signer.clock = Fast()
+    node.signer.clock = Fast()
     created = await ask.post("/api/v1/opportunities/council", OPPORTUNITY, **bearer(DEV))
     assert (created.status, created.body["duplicate"]) == (201, False)
 
 
-async def test_an_opportunity_for_an_existing_project_starts_one_election(desk: Desk, ask: Caller) -> None:
-    await forming(desk, ask)
+async def test_an_opportunity_for_an_existing_project_starts_one_election(node: UnreplicatedNode, ask: Caller) -> None:
+    await forming(node, ask)
     again = await ask.post("/api/v1/opportunities/council", OPPORTUNITY, **bearer(DEV))
-    assert (again.status, again.body["duplicate"], regions(desk).council.election) == (200, True, 1)
+    assert (again.status, again.body["duplicate"], regions(node).council.election) == (200, True, 1)
     other = {**OPPORTUNITY, "core_roles": [{"role_name": "dev", "required": True}]}
     fresh = await ask.post("/api/v1/opportunities/council", other, **bearer(SERVICE))
     # One node in this harness is too few to be an electorate.
     assert (fresh.status, fresh.body["failing_guard"]) == (409, "electorate_valid")
 
 
-async def test_an_opportunity_takes_no_election_from_people_with_keys(desk: Desk, ask: Caller) -> None:
-    desk.begins("atlas")
+async def test_an_opportunity_takes_no_election_from_people_with_keys(node: UnreplicatedNode, ask: Caller) -> None:
+    node.begins("atlas")
     electors = [KEYS[name].principal for name in ("ed", "eli", "eva")]
-    desk.does("atlas", "COUNCIL_PROFILES_LOADED", {"roles": ["lead"], "electorate": electors, "threshold": 2})
+    node.does("atlas", "COUNCIL_PROFILES_LOADED", {"roles": ["lead"], "electorate": electors, "threshold": 2})
     reply = await ask.post("/api/v1/opportunities/council", {"name": "atlas", "core_roles": ["dev"]}, **bearer(DEV))
     assert reply.status == 409 and "electors of its own" in reply.body["error"]
 
@@ -107,32 +107,32 @@ async def test_an_opportunity_takes_no_election_from_people_with_keys(desk: Desk
     ],
 )
 async def test_values_in_other_spellings_are_taken_as_meant(
-    desk: Desk, changes: dict[str, Any], inputs: dict[str, Any]
+    node: UnreplicatedNode, changes: dict[str, Any], inputs: dict[str, Any]
 ) -> None:
     wanted = councils.parse_council_request(
-        desk.whoosh, desk.signer.now_ms, {**OPPORTUNITY, "optional_roles": [], **changes}
+        node.whoosh, node.signer.now_ms, {**OPPORTUNITY, "optional_roles": [], **changes}
     )
     found = {"planned_roles": list(wanted.roles), "until_ms": wanted.formation.until_ms}
     assert inputs.items() <= found.items()
 
 
-async def test_a_repeat_after_the_deadline_gets_the_first_answer(desk: Desk, ask: Caller) -> None:
-    clock = ManualClock(desk.clock.wall_us())
+async def test_a_repeat_after_the_deadline_gets_the_first_answer(node: UnreplicatedNode, ask: Caller) -> None:
+    clock = ManualClock(node.clock.wall_us())
     soon = {**OPPORTUNITY, "formation_deadline": clock.wall_us() // 1_000_000 + 60}
     first = await ask.post("/api/v1/opportunities/council", soon, **bearer(DEV))
     clock.advance(3_600)
-    desk.signer.clock = clock
+    node.signer.clock = clock
     again = await ask.post("/api/v1/opportunities/council", soon, **bearer(DEV))
     assert (first.status, again.status, again.body["duplicate"]) == (201, 200, True)
 
 
-async def test_a_new_project_gets_the_given_data_and_the_core_roles(desk: Desk, ask: Caller) -> None:
+async def test_a_new_project_gets_the_given_data_and_the_core_roles(node: UnreplicatedNode, ask: Caller) -> None:
     body = {"name": "Lyra", "description": "Strings\u0000 and \ud800 things", "priority": 1.5}
     made = await ask.post("/api/v1/projects", json.dumps(body).encode(), **bearer(SERVICE))
     assert made.status == 201
     name = made.body["id"]
     assert name.startswith("lyra-")
-    held = regions(desk, name)
+    held = regions(node, name)
     assert (held.meta.planned_roles, held.meta.brief) == (("tech-lead", "dev"), "Strings and ? things")
     taken = await ask.post("/api/v1/projects", {"id": name, "description": "mine"}, **bearer(DEV))
     assert (taken.status, taken.body["code"]) == (409, "WRONG_PHASE")
@@ -146,7 +146,7 @@ async def test_a_new_project_gets_the_given_data_and_the_core_roles(desk: Desk, 
 # --- agents -----------------------------------------------------------------------------------------------------------
 
 
-async def test_a_registered_agent_is_listed(desk: Desk, ask: Caller) -> None:
+async def test_a_registered_agent_is_listed(node: UnreplicatedNode, ask: Caller) -> None:
     first = await register(ask, "chorus-7", multiaddrs=["/ip4/10.0.0.7/tcp/9000"], transport="quic")
     assert (first.status, first.body["agent_id"], first.body["duplicate"]) == (201, "chorus-7", False)
     again = await register(ask, "chorus-7", multiaddrs=["/ip4/10.0.0.7/tcp/9000"], transport="quic")
@@ -166,22 +166,22 @@ async def test_a_registered_agent_is_listed(desk: Desk, ask: Caller) -> None:
 
 @pytest.mark.parametrize("later", ["register", "status"])
 async def test_overlapping_reports_of_an_agent_both_count(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch, later: str
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch, later: str
 ) -> None:
     await register(ask, "chorus-7", endpoint="http://old.example")
     reports: dict[str, Callable[[], Awaitable[Reply]]] = {
         "register": lambda: register(ask, "chorus-7", endpoint="http://new.example"),
         "status": lambda: ask.post("/api/v1/agents/chorus-7/status", {"status": "busy"}, **bearer(SEVEN)),
     }
-    report, submit = reports.pop(later), desk.submit
+    report, submit = reports.pop(later), node.submit
     (earlier,) = reports.values()
 
     async def overtaken(*args: Any, **options: Any) -> Any:
-        monkeypatch.setattr(desk, "submit", submit)
+        monkeypatch.setattr(node, "submit", submit)
         assert (await earlier()).status == 200
         return await submit(*args, **options)
 
-    monkeypatch.setattr(desk, "submit", overtaken)
+    monkeypatch.setattr(node, "submit", overtaken)
     assert (await report()).status == 200
     (seen,) = (await ask.get("/api/v1/agents", **bearer(DEV))).body["agents"]
     assert seen["endpoint"] == "http://new.example"
@@ -190,9 +190,9 @@ async def test_overlapping_reports_of_an_agent_both_count(
 # --- claims -----------------------------------------------------------------------------------------------------------
 
 
-async def test_an_agent_claims_a_role_and_gets_its_profile(desk: Desk, ask: Caller) -> None:
+async def test_an_agent_claims_a_role_and_gets_its_profile(node: UnreplicatedNode, ask: Caller) -> None:
     """It need not have registered: WHOOSH found agents by itself."""
-    await forming(desk, ask)
+    await forming(node, ask)
     first = await claim(ask, "chorus-7", "tech-lead", SEVEN)
     assert (first.status, first.body["status"], first.body["role_profile"]["display_name"]) == (
         *(201, "accepted", "Tech lead"),
@@ -204,7 +204,7 @@ async def test_an_agent_claims_a_role_and_gets_its_profile(desk: Desk, ask: Call
     assert (await claim(ask, "chorus-8", "cook")).status == 404
     assert (await claim(ask, "chorus-8", "scribe", council="nobody")).status == 404
     assert (await claim(ask, "chorus-8", "scribe")).status == 201
-    claims = regions(desk).council.claims
+    claims = regions(node).council.claims
     assert {role: held.principal for role, held in claims.items()} == {
         "tech-lead": "whoosh:chorus-7",
         "scribe": "whoosh:chorus-8",
@@ -216,18 +216,18 @@ async def test_an_agent_claims_a_role_and_gets_its_profile(desk: Desk, ask: Call
     assert (shown["status"], shown["optional_roles"][0]["required"]) == ("forming", False)
 
 
-async def test_a_claim_waits_for_the_roles_of_a_new_council(desk: Desk, ask: Caller) -> None:
+async def test_a_claim_waits_for_the_roles_of_a_new_council(node: UnreplicatedNode, ask: Caller) -> None:
     await register(ask, "chorus-7")
     await ask.post("/api/v1/opportunities/council", OPPORTUNITY, **bearer(DEV))
     early = asyncio.create_task(claim(ask, "chorus-7", "tech-lead"))
     await asyncio.sleep(0.2)
     assert not early.done()
-    roles_loaded(desk)
+    roles_loaded(node)
     assert (await early).status == 201
 
 
 async def test_a_claim_is_refused_if_the_roles_are_not_loaded_in_time(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(councils, "LOAD_SECONDS", 0.1)
     await register(ask, "chorus-7")
@@ -244,8 +244,8 @@ async def work(ask: Caller, what: str, task: str, agent: str, **more: Any) -> Re
     return await ask.post(f"/api/v1/tasks/{COUNCIL}.{task}/{what}", body, **bearer(FLEET))
 
 
-async def test_tasks_are_listed_claimed_and_completed(desk: Desk, ask: Caller) -> None:
-    await working(desk, ask)
+async def test_tasks_are_listed_claimed_and_completed(node: UnreplicatedNode, ask: Caller) -> None:
+    await working(node, ask)
     listed = (await ask.get("/api/v1/tasks?status=open&limit=1", **bearer(FLEET))).body
     assert (listed["total"], [row["id"] for row in listed["tasks"]]) == (2, [f"{COUNCIL}.index.all"])
     first = await work(ask, "claim", "index.all", "chorus-7")
@@ -267,42 +267,42 @@ async def test_tasks_are_listed_claimed_and_completed(desk: Desk, ask: Caller) -
     assert [(each["kind"], each["task"], each["agent_id"]) for each in made] == [("task", "index.all", "chorus-7")]
 
 
-async def test_agents_that_look_for_work_see_only_what_they_can_claim(desk: Desk, ask: Caller) -> None:
-    desk.begins("atlas")
+async def test_agents_that_look_for_work_see_only_what_they_can_claim(node: UnreplicatedNode, ask: Caller) -> None:
+    node.begins("atlas")
     later = {"id": "later", "title": "Read it", "after": ["first"]}
-    desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "first", "title": "Write it"}, later]}, by="proposer")
+    node.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "first", "title": "Write it"}, later]}, by="proposer")
 
     async def listed(query: str) -> list[str]:
         return [row["id"] for row in (await ask.get(f"/api/v1/tasks{query}", **bearer(FLEET))).body["tasks"]]
 
     assert await listed("?status=open") == ["atlas.first"]
-    desk.does("atlas", "CONTROL_PAUSED", {"reason": "lunch"})
+    node.does("atlas", "CONTROL_PAUSED", {"reason": "lunch"})
     assert await listed("?status=open") == []
     assert await listed("") == ["atlas.first", "atlas.later"]
 
 
-async def test_agents_without_keys_on_a_board_with_questions_and_earlier_authors(desk, ask):
-    desk.begins(COUNCIL)
-    desk.does(COUNCIL, "TASKS_ADDED", {"tasks": [{"id": "first", "title": "Write it"}]})
+async def test_agents_without_keys_on_a_board_with_questions_and_earlier_authors(node, ask):
+    node.begins(COUNCIL)
+    node.does(COUNCIL, "TASKS_ADDED", {"tasks": [{"id": "first", "title": "Write it"}]})
 
     async def status():
         return (await ask.get(f"/api/v1/tasks/{COUNCIL}.first", **bearer(FLEET))).body["status"]
 
     assert (await work(ask, "claim", "first", "chorus-7")).status == 200
-    desk.does(COUNCIL, "TASK_RETURNED", {"task": "first", "outcome": "question", "reason": "Which format?"})
+    node.does(COUNCIL, "TASK_RETURNED", {"task": "first", "outcome": "question", "reason": "Which format?"})
     assert (await status(), (await work(ask, "claim", "first", "chorus-8")).status) == ("blocked", 409)
-    desk.does(COUNCIL, "TASK_ANSWERED", {"task": "first", "answer": "TOML."})
+    node.does(COUNCIL, "TASK_ANSWERED", {"task": "first", "answer": "TOML."})
     assert await status() == "open"
     assert (await work(ask, "claim", "first", "chorus-8")).status == 200
     assert (await work(ask, "complete", "first", "chorus-8", artifacts=["1" * 40])).status == 200
     refused = await work(ask, "review", "first", "chorus-7", verdict="approve")
     assert (refused.status, refused.body["failing_guard"]) == (409, "judged_by_no_author")
     assert (await work(ask, "review", "first", "chorus-9", verdict="approve")).status == 200
-    assert (await status(), regions(desk).tasks.entries["first"].state) == ("completed", "ACCEPTED")
+    assert (await status(), regions(node).tasks.entries["first"].state) == ("completed", "ACCEPTED")
 
 
 async def test_an_id_that_is_too_long_is_refused_without_reading_the_store(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looked: list[str] = []
     monkeypatch.setattr("cluster.http.whoosh.reading.find_visible_project", lambda node, named: looked.append(named))
@@ -310,30 +310,30 @@ async def test_an_id_that_is_too_long_is_refused_without_reading_the_store(
     assert (reply.status, looked) == (404, [])
 
 
-async def test_the_same_request_can_claim_a_released_task_again(desk: Desk, ask: Caller) -> None:
-    await working(desk, ask)
+async def test_the_same_request_can_claim_a_released_task_again(node: UnreplicatedNode, ask: Caller) -> None:
+    await working(node, ask)
     first = await work(ask, "claim", "survey", "chorus-7")
-    desk.does(COUNCIL, "EXECUTION_TASK_RELEASED", {"task": "survey"}, by="operator")
+    node.does(COUNCIL, "EXECUTION_TASK_RELEASED", {"task": "survey"}, by="operator")
     again = await work(ask, "claim", "survey", "chorus-7")
     assert (first.body["duplicate"], again.body["duplicate"]) == (False, False)
-    assert regions(desk).execution.tasks["survey"].owner == "whoosh:chorus-7"
+    assert regions(node).execution.tasks["survey"].owner == "whoosh:chorus-7"
 
 
-async def test_a_team_submits_in_reverb(desk: Desk, ask: Caller) -> None:
-    await working(desk, ask)
+async def test_a_team_submits_in_reverb(node: UnreplicatedNode, ask: Caller) -> None:
+    await working(node, ask)
     team = (await ask.get(f"/api/v1/teams/{COUNCIL}", **bearer(DEV))).body
     assert (team["status"], team["phase"], team["tasks"]) == ("active", "work", {"total": 2, "completed": 0})
     path, body = f"/api/v1/teams/{COUNCIL}/submissions", {"agent_id": "chorus-7", "artifacts": ["sha256-" + "a" * 64]}
     for task in ("survey", "index.all"):
         await work(ask, "claim", task, "chorus-7")
         await work(ask, "complete", task, "chorus-7")
-    desk.does(COUNCIL, "EXECUTION_REVIEW_OPENED", {}, by="proposer")
+    node.does(COUNCIL, "EXECUTION_REVIEW_OPENED", {}, by="proposer")
     for task in ("survey", "index.all"):
         assert (await work(ask, "review", task, "chorus-7", verdict="approve")).body["failing_guard"] == "not_own_work"
         assert (await work(ask, "review", task, "chorus-8", verdict="maybe")).status == 400
         assert (await work(ask, "review", task, "chorus-8", verdict="approve")).body["duplicate"] is False
         assert (await work(ask, "review", task, "chorus-8", verdict="approve")).body["duplicate"] is True
-    desk.does(COUNCIL, "EXECUTION_APPROVED", {}, by="proposer")
+    node.does(COUNCIL, "EXECUTION_APPROVED", {}, by="proposer")
     wrong = await ask.post(path, {**body, "agent_id": "chorus-9"}, **bearer(FLEET))
     assert (wrong.status, "is not in team" in wrong.body["error"]) == (409, True)
     sent = await ask.post(path, body, **bearer(FLEET))
@@ -343,17 +343,17 @@ async def test_a_team_submits_in_reverb(desk: Desk, ask: Caller) -> None:
     mine = {"headers": {**bearer(FLEET)["headers"], "Idempotency-Key": "handed in"}}
     other = {**body, "artifacts": ["sha256-" + "b" * 64]}
     assert (await ask.post(path, other, **mine)).body["duplicate"] is False
-    desk.does(COUNCIL, "EXECUTION_NEXT_WINDOW", {}, by="proposer", window_id="w2")
+    node.does(COUNCIL, "EXECUTION_NEXT_WINDOW", {}, by="proposer", window_id="w2")
     late = await ask.post(path, other, **mine)
     assert (late.status, late.body["duplicate"]) == (200, True), "its first answer, though the plan is another by now"
-    (held, _) = regions(desk).execution.submissions
+    (held, _) = regions(node).execution.submissions
     assert held.submitter == "whoosh:chorus-7"
     assert (await ask.post("/api/v1/teams/nobody/submissions", body, **bearer(FLEET))).status == 404
     assert (await ask.get("/api/v1/teams/nobody", **bearer(FLEET))).status == 404
 
 
-async def test_activity_streams_the_accepted_transitions(desk: Desk, ask: Caller) -> None:
-    await forming(desk, ask)
+async def test_activity_streams_the_accepted_transitions(node: UnreplicatedNode, ask: Caller) -> None:
+    await forming(node, ask)
     await register(ask, "chorus-7")
     url = f"{ask.base}/api/v1/teams/{COUNCIL}/activity"
     async with ask.session.ws_connect(url, **bearer(FLEET)) as socket:
@@ -378,33 +378,33 @@ async def test_activity_streams_the_accepted_transitions(desk: Desk, ask: Caller
 # --- sources and issues -----------------------------------------------------------------------------------------------
 
 
-async def test_the_same_request_can_start_a_failed_build_again(desk: Desk, ask: Caller) -> None:
-    await forming(desk, ask)
+async def test_the_same_request_can_start_a_failed_build_again(node: UnreplicatedNode, ask: Caller) -> None:
+    await forming(node, ask)
     body = {"project_id": COUNCIL, "sources": ["https://git.example/atlas"]}
     assert (await ingest(ask, body)).body["duplicate"] is False
     assert (await ingest(ask, body)).body["duplicate"] is True
-    desk.does(COUNCIL, "INGESTION_FAILED", {"reason": "no network"}, by="proposer")
+    node.does(COUNCIL, "INGESTION_FAILED", {"reason": "no network"}, by="proposer")
     assert (await ingest(ask, body)).body["duplicate"] is False
     assert (await ingest(ask, {"sources": ["x"]})).status == 404
     assert (await ingest(ask, {"project_id": COUNCIL})).status == 400
 
 
-async def test_another_issue_adds_its_source_to_those_of_the_project(desk: Desk, ask: Caller) -> None:
-    await forming(desk, ask)
+async def test_another_issue_adds_its_source_to_those_of_the_project(node: UnreplicatedNode, ask: Caller) -> None:
+    await forming(node, ask)
 
     async def named(*sources: str, **headers: str) -> tuple[int, str, tuple[str, ...]]:
         body = {"project_id": COUNCIL, "sources": list(sources)}
         reply = await ask.post("/api/v1/tasks/ingest", body, headers={**bearer(SERVICE)["headers"], **headers})
-        return reply.status, regions(desk).ingestion.phase, regions(desk).ingestion.source_set
+        return reply.status, regions(node).ingestion.phase, regions(node).ingestion.source_set
 
     assert await named("a") == (200, "FETCH", ("a",))
     assert await named("b") == (200, "FETCH", ("a", "b")), "the build begins again with both"
     for _ in range(2):
         assert await named("c", **{"Idempotency-Key": "mine"}) == (200, "FETCH", ("a", "b", "c"))
     content = {"content_hash": digest("content", "all")}
-    desk.does(COUNCIL, "INGESTION_FETCHED", content, by="proposer")
-    desk.does(COUNCIL, "INGESTION_VALIDATED", {"outcomes": {"names": "ok"}}, by="proposer")
-    desk.does(COUNCIL, "INGESTION_INDEXED", content, by="proposer")
+    node.does(COUNCIL, "INGESTION_FETCHED", content, by="proposer")
+    node.does(COUNCIL, "INGESTION_VALIDATED", {"outcomes": {"names": "ok"}}, by="proposer")
+    node.does(COUNCIL, "INGESTION_INDEXED", content, by="proposer")
     assert await named("b") == (200, "READY", ("a", "b", "c"))
     assert await named("d") == (200, "FETCH", ("a", "b", "c", "d"))
     many = [f"source-{number}" for number in range(limits.SOURCES_MAX)]
@@ -414,17 +414,17 @@ async def test_another_issue_adds_its_source_to_those_of_the_project(desk: Desk,
 # --- repeats ----------------------------------------------------------------------------------------------------------
 
 
-async def test_asking_again_after_a_reelection_is_a_new_request(desk: Desk, ask: Caller) -> None:
-    await forming(desk, ask)
+async def test_asking_again_after_a_reelection_is_a_new_request(node: UnreplicatedNode, ask: Caller) -> None:
+    await forming(node, ask)
     await register(ask, "chorus-7")
     first = await claim(ask, "chorus-7", "tech-lead")
-    desk.does(COUNCIL, "COUNCIL_REELECTION_CALLED", {"reason": "anew"}, by="operator")
-    assert regions(desk).council.claims == {}
+    node.does(COUNCIL, "COUNCIL_REELECTION_CALLED", {"reason": "anew"}, by="operator")
+    assert regions(node).council.claims == {}
     again = await claim(ask, "chorus-7", "tech-lead")
     assert (first.body["duplicate"], again.status, again.body["duplicate"]) == (False, 201, False)
 
 
-async def test_a_key_sent_by_the_caller_identifies_the_request(desk: Desk, ask: Caller) -> None:
+async def test_a_key_sent_by_the_caller_identifies_the_request(node: UnreplicatedNode, ask: Caller) -> None:
     mine = {"headers": {"Authorization": f"Bearer {DEV}", "Idempotency-Key": "steward:mine"}}
     first = await ask.post("/api/v1/projects", {"id": "lyra", "description": "a"}, **mine)
     again = await ask.post("/api/v1/projects", {"id": "lyra", "description": "a", "sent_at": 2.5}, **mine)
@@ -437,8 +437,8 @@ async def test_a_key_sent_by_the_caller_identifies_the_request(desk: Desk, ask: 
     assert (other.status, other.body["code"]) == (409, "WRONG_PHASE"), "it was never asked before, and is not so"
 
 
-async def test_a_key_sent_by_the_caller_is_refused_for_another_operation(desk: Desk, ask: Caller) -> None:
-    await forming(desk, ask)
+async def test_a_key_sent_by_the_caller_is_refused_for_another_operation(node: UnreplicatedNode, ask: Caller) -> None:
+    await forming(node, ask)
     await register(ask, "chorus-7")
     mine = {"headers": {"Authorization": f"Bearer {SEVEN}", "Idempotency-Key": "claim-1"}}
     path = f"/api/v1/councils/{COUNCIL}/claims"
@@ -451,7 +451,7 @@ async def test_a_key_sent_by_the_caller_is_refused_for_another_operation(desk: D
     assert elsewhere.status == 200
 
 
-async def test_one_request_to_two_nodes_is_applied_once(desk: Desk, ask: Caller) -> None:
+async def test_one_request_to_two_nodes_is_applied_once(node: UnreplicatedNode, ask: Caller) -> None:
     """Each node computes a deadline: two nodes asked at once compute two, and only one is stored."""
     body = {key: value for key, value in OPPORTUNITY.items() if key != "formation_deadline"}
     replies = [await ask.post("/api/v1/opportunities/council", body, **bearer(DEV)) for _ in range(10)]
@@ -511,12 +511,12 @@ CLAIMS = f"councils/{COUNCIL}/claims"
     ids=lambda value: value if isinstance(value, str) and len(value) < 50 else "",
 )
 async def test_a_bad_request_is_refused_with_the_reason_and_changes_nothing(
-    path: str, token: str, body: Any, status: int, said: str, desk: Desk, ask: Caller
+    path: str, token: str, body: Any, status: int, said: str, node: UnreplicatedNode, ask: Caller
 ) -> None:
-    before = desk.machine.cluster_hash
+    before = node.machine.cluster_hash
     reply = await ask.post(f"/api/v1/{path}", body, **bearer(token))
     assert reply.status == status and re.search(said, reply.text), reply.text
-    assert desk.machine.cluster_hash == before
+    assert node.machine.cluster_hash == before
 
 
 @pytest.mark.parametrize(
@@ -592,21 +592,21 @@ async def test_a_refusal_writes_one_line_to_the_log(ask: Caller, capsys: pytest.
     assert [("NOT_AUTHORISED" in line, "NOT_FOUND" in line) for line in lines] == [(True, False), (False, True)]
 
 
-async def test_an_issue_becomes_a_task_while_a_plan_runs(desk: Desk, ask: Caller) -> None:
+async def test_an_issue_becomes_a_task_while_a_plan_runs(node: UnreplicatedNode, ask: Caller) -> None:
     """New content has to wait then. An issue is none."""
-    await working(desk, ask)
-    before = regions(desk).ingestion
+    await working(node, ask)
+    before = regions(node).ingestion
     issue = {"number": 12, "title": "Mend the index", "html_url": "https://git.example/i/12"}
     assert (await ingest(ask, {"project_id": COUNCIL, "issue": issue})).status == 200
-    assert "issue-12" in regions(desk).tasks.entries and regions(desk).ingestion == before
+    assert "issue-12" in regions(node).tasks.entries and regions(node).ingestion == before
     assert (await ingest(ask, {"project_id": COUNCIL, "issue": issue, "sources": ["https://a.example"]})).status == 400
 
 
 async def test_an_issue_is_a_task_that_agents_without_keys_do(
-    desk: Desk, ask: Caller, monkeypatch: pytest.MonkeyPatch
+    node: UnreplicatedNode, ask: Caller, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """WHOOSH's callers alone: ingest, list, claim, complete, review."""
-    await forming(desk, ask)
+    await forming(node, ask)
     issue = {"number": 12, "title": "Mend the index", "body": "It lacks maps.", "html_url": "https://git.example/i/12"}
     taken = await ingest(ask, {"project_id": COUNCIL, "issue": issue})
     task = f"{COUNCIL}.issue-12"
@@ -621,7 +621,7 @@ async def test_an_issue_is_a_task_that_agents_without_keys_do(
 
     assert await say("claim", "ada") == (200, "claimed")
     leadership = LeaderTermContext(
-        1, desk.machine, desk.clock, NodeKey.from_private_key(KEYS["node"].private), desk.submit
+        1, node.machine, node.clock, NodeKey.from_private_key(KEYS["node"].private), node.submit
     )
     steward = AutomaticProposer(leadership, boots_default=False)
     assert await steward._collect_due_proposals([COUNCIL]) == [], (
@@ -633,8 +633,8 @@ async def test_an_issue_is_a_task_that_agents_without_keys_do(
     assert await say("claim", "ada", note="") == (200, "claimed"), "another request said that she is there"
     assert (await say("claim", "bo"))[0] == 409
     assert await say("complete", "ada", evidence="1" * 40) == (200, "completed")
-    assert regions(desk).tasks.entries["issue-12"].commit == "1" * 40
+    assert regions(node).tasks.entries["issue-12"].commit == "1" * 40
     assert (await say("review", "ada", verdict="approve"))[0] == 409, "nobody judges their own work"
     assert (await say("review", "bo", verdict="approve", commit="2" * 40))[0] == 409, "this is not what is there now"
     assert (await say("review", "bo", verdict="approve", commit="1" * 7))[0] == 200
-    assert regions(desk).tasks.entries["issue-12"].state == "ACCEPTED"
+    assert regions(node).tasks.entries["issue-12"].state == "ACCEPTED"

@@ -7,11 +7,11 @@ import pytest
 from cluster.node.task_index import ANY_STATUS, TaskStatusIndex
 from swoosh import limits
 from swoosh.hashing import digest
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.whoosh_callers import COUNCIL, FLEET, SERVICE, WHOOSH, bearer, regions, working
-from tests.http.whoosh_tasks import REPOSITORY, TASK, claimed, desk, ingest, shown, step, steps
+from tests.http.whoosh_tasks import REPOSITORY, TASK, claimed, ingest, node, shown, step, steps
 
-__all__ = ["claimed", "desk", "steps"]
+__all__ = ["claimed", "node", "steps"]
 
 SECRET = "ghp_" + "aB3dE5fG7hJ9kL1mN2pQ4rS6tU8vW0xYz1A3"
 
@@ -20,9 +20,9 @@ SECRET = "ghp_" + "aB3dE5fG7hJ9kL1mN2pQ4rS6tU8vW0xYz1A3"
 
 
 @pytest.mark.slow
-async def test_300_issues_that_arrive_together_are_each_proposed_once(desk, ask, steps, monkeypatch):
+async def test_300_issues_that_arrive_together_are_each_proposed_once(node, ask, steps, monkeypatch):
     refusals = []
-    monkeypatch.setattr(desk.store, "record_refusal", lambda refused, *_: refusals.append(refused))
+    monkeypatch.setattr(node.store, "record_refusal", lambda refused, *_: refusals.append(refused))
     replies = []
     for first in range(0, 300, 50):
         replies += await asyncio.gather(*(ingest(ask, number) for number in range(first, first + 50)))
@@ -32,10 +32,10 @@ async def test_300_issues_that_arrive_together_are_each_proposed_once(desk, ask,
 
 
 @pytest.mark.slow
-async def test_issues_with_sources_of_their_own_arrive_together(desk, ask):
+async def test_issues_with_sources_of_their_own_arrive_together(node, ask):
     replies = await asyncio.gather(*(ingest(ask, n, body={"sources": [f"ucxl://{n}"]}) for n in range(40)))
     assert {reply.status for reply in replies} == {200}
-    assert len(regions(desk, "atlas").ingestion.source_set) == len(regions(desk, "atlas").tasks.entries) == 40
+    assert len(regions(node, "atlas").ingestion.source_set) == len(regions(node, "atlas").tasks.entries) == 40
 
 
 async def test_one_issue_that_arrives_in_several_forms_at_once_is_one_task(ask):
@@ -45,11 +45,11 @@ async def test_one_issue_that_arrives_in_several_forms_at_once_is_one_task(ask):
     assert sum(not reply.body["duplicate"] for reply in replies) == 1
 
 
-async def test_a_project_whose_sources_are_full_takes_issues_and_keeps_its_sources(desk, ask):
+async def test_a_project_whose_sources_are_full_takes_issues_and_keeps_its_sources(node, ask):
     stored = sorted(f"{REPOSITORY}/issues/{number}" for number in range(limits.SOURCES_MAX))
-    desk.does("atlas", "INGESTION_SOURCES_RESOLVED", {"sources": stored})
+    node.does("atlas", "INGESTION_SOURCES_RESOLVED", {"sources": stored})
     assert (await ingest(ask, 300)).status == 200
-    assert list(regions(desk, "atlas").ingestion.source_set) == stored
+    assert list(regions(node, "atlas").ingestion.source_set) == stored
 
 
 async def test_another_spelling_of_the_repository_does_not_restart_the_ingestion(ask, steps):
@@ -76,11 +76,11 @@ async def test_an_address_or_a_title_is_enough_for_a_task(ask):
 
 
 @pytest.mark.parametrize("labels", [["Bug", "a, b"], [{"name": "Bug"}, {"title": "a, b"}]])
-async def test_labels_and_priority_come_back_and_choose_no_agent(desk, ask, labels):
+async def test_labels_and_priority_come_back_and_choose_no_agent(node, ask, labels):
     assert "warnings" not in (await ingest(ask, labels=labels, priority="P1")).body
     task = await shown(ask)
     assert (task["labels"], task["priority"]) == (["Bug", "a, b"], "P1")
-    assert not regions(desk, "atlas").tasks.entries["issue-1"].labels
+    assert not regions(node, "atlas").tasks.entries["issue-1"].labels
 
 
 async def test_labels_that_cannot_be_kept_do_not_refuse_the_issue(ask):
@@ -120,10 +120,10 @@ async def test_a_text_that_cannot_be_kept_is_kept_as_a_hash(ask, claimed, result
         {"artifacts": [f"https://files.example/?t={SECRET}"]},
     ],
 )
-async def test_a_secret_in_the_output_of_a_program_is_not_stored(desk, ask, claimed, said):
+async def test_a_secret_in_the_output_of_a_program_is_not_stored(node, ask, claimed, said):
     reply = await step(ask, "complete", **said)
     assert (reply.status, len(reply.body["warnings"])) == (200, 1)
-    assert SECRET not in repr(regions(desk, "atlas").tasks.entries["issue-1"])
+    assert SECRET not in repr(regions(node, "atlas").tasks.entries["issue-1"])
 
 
 async def test_another_object_is_another_result(ask, claimed):
@@ -151,20 +151,20 @@ async def test_a_task_that_fails_three_times_is_blocked(ask):
         assert (again.body["duplicate"], task["reason"], task["result"]) == (True, "no compiler", None)
 
 
-async def test_giving_a_task_back_costs_no_try_and_its_repeat_leaves_the_next_claim_alone(desk, ask, claimed):
+async def test_giving_a_task_back_costs_no_try_and_its_repeat_leaves_the_next_claim_alone(node, ask, claimed):
     assert (await step(ask, "complete", "eve", status="released")).status == 409
     assert (await step(ask, "complete", status="released")).body["status"] == "open"
     await step(ask, "claim", "bo")
     assert (await step(ask, "complete", status="released")).body["claimed_by"] == "bo"
-    task = regions(desk, "atlas").tasks.entries["issue-1"]
+    task = regions(node, "atlas").tasks.entries["issue-1"]
     assert (task.state, task.agent, task.failures) == ("CLAIMED", "bo", 0)
 
 
-async def test_a_late_result_counts_only_from_the_last_claimant(desk, ask, claimed):
-    desk.does("atlas", "TASK_RETURNED", {"task": "issue-1", "reason": "silent"})
+async def test_a_late_result_counts_only_from_the_last_claimant(node, ask, claimed):
+    node.does("atlas", "TASK_RETURNED", {"task": "issue-1", "reason": "silent"})
     await step(ask, "claim", "bo")
     assert (await step(ask, "complete", result="mine")).status == 409
-    desk.does("atlas", "TASK_RETURNED", {"task": "issue-1", "reason": "silent"})
+    node.does("atlas", "TASK_RETURNED", {"task": "issue-1", "reason": "silent"})
     assert (await step(ask, "complete", result="mine")).status == 409
     replies = [await step(ask, "complete", "bo", result="late") for _ in range(2)]
     assert [reply.body["duplicate"] for reply in replies] == [False, True]
@@ -182,10 +182,10 @@ async def test_a_rejected_result_that_is_sent_again_does_not_complete_the_task(a
 
 
 async def test_the_task_of_a_council_can_fail_and_be_completed_late(serve):
-    desk = Desk(whoosh=WHOOSH, settings={"window_source": "always_open"})
-    ask = await serve(desk)
-    await working(desk, ask)
-    task = f"{COUNCIL}.{min(regions(desk).execution.tasks)}"
+    node = UnreplicatedNode(whoosh=WHOOSH, settings={"window_source": "always_open"})
+    ask = await serve(node)
+    await working(node, ask)
+    task = f"{COUNCIL}.{min(regions(node).execution.tasks)}"
     await step(ask, "claim", "chorus-7", task)
     for _ in range(2):
         assert (await step(ask, "complete", "chorus-7", task, success=False)).body["status"] == "open"
@@ -202,7 +202,7 @@ async def listed(ask, status):
     return [task["id"].removeprefix("atlas.") for task in reply.body["tasks"]]
 
 
-async def test_the_open_tasks_follow_claims_dependencies_and_holds(desk, ask):
+async def test_the_open_tasks_follow_claims_dependencies_and_holds(node, ask):
     tasks = [{"id": "c", "title": "C", "after": ["a", "b"]}, {"id": "b", "title": "B"}, {"id": "a", "title": "A"}]
     why = {"reason": "so"}
     for transition, inputs, claimable in (
@@ -215,14 +215,14 @@ async def test_the_open_tasks_follow_claims_dependencies_and_holds(desk, ask):
         ("TASK_REOPENED", {"task": "a", **why}, "a"),
         ("TASKS_REVISED", {"tasks": [{"id": "c", "after": []}]}, "ac"),
     ):
-        desk.does("atlas", transition, inputs)
+        node.does("atlas", transition, inputs)
         assert await listed(ask, "open") == list(claimable), transition
     assert [await listed(ask, status) for status in ("", "claimed", "cancelled")] == [["a", "b", "c"], [], ["b"]]
 
 
-async def test_requests_read_only_the_projects_that_have_changed(desk, ask, monkeypatch):
+async def test_requests_read_only_the_projects_that_have_changed(node, ask, monkeypatch):
     for number in range(20):
-        desk.does(f"other-{number}", "PROJECT_CREATED", {"brief": "idle"}, "proposer")
+        node.does(f"other-{number}", "PROJECT_CREATED", {"brief": "idle"}, "proposer")
 
     async def requests(number):
         await ingest(ask, number)
@@ -231,69 +231,69 @@ async def test_requests_read_only_the_projects_that_have_changed(desk, ask, monk
             assert (await ask.get(f"/api/v1/{path}", **bearer(FLEET))).status == 200
 
     await requests(1)
-    read, project = set(), desk.machine.project
-    monkeypatch.setattr(desk.machine, "project", lambda name: read.add(name) or project(name))
-    monkeypatch.setattr(desk.machine, "project_ids", None)
+    read, project = set(), node.machine.project
+    monkeypatch.setattr(node.machine, "project", lambda name: read.add(name) or project(name))
+    monkeypatch.setattr(node.machine, "project_ids", None)
     await requests(2)
     assert read <= {"atlas", "default"}
 
 
-async def test_a_reader_that_hangs_up_leaves_the_index_whole(desk):
-    desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": f"t-{number}", "title": "T"} for number in range(200)]})
-    index = TaskStatusIndex(desk.machine, desk.clock)
-    desk.on_applied.append(index.on_applied)
+async def test_a_reader_that_hangs_up_leaves_the_index_whole(node):
+    node.does("atlas", "TASKS_ADDED", {"tasks": [{"id": f"t-{number}", "title": "T"} for number in range(200)]})
+    index = TaskStatusIndex(node.machine, node.clock)
+    node.on_applied.append(index.on_applied)
     reader = asyncio.ensure_future(index.reindex_changed_projects())
     await asyncio.sleep(0)
     reader.cancel()
     assert not reader.done()
-    desk.does("atlas", "TASK_DROPPED", {"task": "t-0", "reason": "so"})
+    node.does("atlas", "TASK_DROPPED", {"task": "t-0", "reason": "so"})
     assert [(await index.read_page(status, 0, 1)).total for status in (ANY_STATUS, "open")] == [200, 199]
 
 
 # --- a node that lags behind ------------------------------------------------------------------------------------------
 
 
-def lag(desk, old, monkeypatch):
+def lag(node, old, monkeypatch):
     """Let the routes see an old state of the project until their next linearizable read. The leader is current."""
-    current, judge, reads = desk.machine.project, desk._judge, []
+    current, judge, reads = node.machine.project, node._judge, []
 
     async def read(*asked, **_):
         reads.append(asked)
 
     def as_leader(*item):
         with monkeypatch.context() as patch:
-            patch.setattr(desk.machine, "project", current)
+            patch.setattr(node.machine, "project", current)
             return judge(*item)
 
-    monkeypatch.setattr(desk.machine, "project", lambda name: old if name == old.id and not reads else current(name))
-    monkeypatch.setattr(desk, "read", read)
-    monkeypatch.setattr(desk, "_judge", as_leader)
+    monkeypatch.setattr(node.machine, "project", lambda name: old if name == old.id and not reads else current(name))
+    monkeypatch.setattr(node, "read", read)
+    monkeypatch.setattr(node, "_judge", as_leader)
     return reads
 
 
-async def test_the_usual_step_of_a_known_agent_needs_no_linearizable_read(desk, ask, claimed, monkeypatch):
-    reads = lag(desk, desk.machine.project("atlas"), monkeypatch)
+async def test_the_usual_step_of_a_known_agent_needs_no_linearizable_read(node, ask, claimed, monkeypatch):
+    reads = lag(node, node.machine.project("atlas"), monkeypatch)
     assert (await step(ask, "complete")).status == 200
     assert reads == []
 
 
 @pytest.mark.parametrize("said", [{}, {"try": 2}], ids=["the same body", "another body"])
-async def test_a_lagging_node_does_not_confirm_a_claim_that_is_over(desk, ask, monkeypatch, said):
+async def test_a_lagging_node_does_not_confirm_a_claim_that_is_over(node, ask, monkeypatch, said):
     await ingest(ask)
-    old = desk.machine.project("atlas")
+    old = node.machine.project("atlas")
     await step(ask, "claim")
     await step(ask, "complete", status="released")
     await step(ask, "claim", "bo")
-    lag(desk, old, monkeypatch)
+    lag(node, old, monkeypatch)
     assert (await step(ask, "claim", **said)).status == 409
 
 
-async def test_a_lagging_node_does_not_take_a_new_release_for_a_repeat(desk, ask, claimed, monkeypatch):
+async def test_a_lagging_node_does_not_take_a_new_release_for_a_repeat(node, ask, claimed, monkeypatch):
     await step(ask, "complete", status="released")
     await step(ask, "claim", "bo")
-    old = desk.machine.project("atlas")
+    old = node.machine.project("atlas")
     await step(ask, "complete", "bo", status="released")
     await step(ask, "claim")
-    lag(desk, old, monkeypatch)
+    lag(node, old, monkeypatch)
     await step(ask, "complete", status="released")
     assert (await shown(ask))["status"] == "open"

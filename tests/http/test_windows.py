@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from cluster.runtime.clock import SystemClock
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Serve
 
 
@@ -21,7 +21,7 @@ class At(SystemClock):
 
 async def seen(serve: Serve, wall_ms: int, settings: dict[str, Any]) -> dict[str, Any]:
     """The answer of a node with this time and these settings."""
-    ask = await serve(Desk(clock=At(wall_ms), settings=settings))
+    ask = await serve(UnreplicatedNode(clock=At(wall_ms), settings=settings))
     body: dict[str, Any] = (await ask.get("/windows")).body
     return body
 

@@ -9,7 +9,7 @@ from cluster.security.bearer_tokens import BearerCaller as Who
 from swoosh.hashing import digest
 from swoosh.state import ProjectRegions
 from tests.helpers.core.electors import asked, cast
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 from tests.http.conftest import Caller, Reply
 
 DEV, SERVICE, FLEET, SEVEN = "dev-token", "service-token", "fleet-token", "seven-token"
@@ -56,66 +56,66 @@ def bearer(token: str) -> dict[str, Any]:
     return {"headers": {"Authorization": f"Bearer {token}"}}
 
 
-def regions(desk: Desk, project: str = COUNCIL) -> ProjectRegions:
-    held = desk.machine.project(project)
+def regions(node: UnreplicatedNode, project: str = COUNCIL) -> ProjectRegions:
+    held = node.machine.project(project)
     assert held is not None and isinstance(held.regions, ProjectRegions)
     return held.regions
 
 
-async def forming(desk: Desk, ask: Caller) -> None:
+async def forming(node: UnreplicatedNode, ask: Caller) -> None:
     """Create the council of OPPORTUNITY and load its roles."""
     created = await ask.post("/api/v1/opportunities/council", OPPORTUNITY, **bearer(DEV))
     assert created.status == 201, created.body
-    roles_loaded(desk)
+    roles_loaded(node)
 
 
-def roles_loaded(desk: Desk) -> None:
+def roles_loaded(node: UnreplicatedNode) -> None:
     """Bring the council to the phase in which roles can be claimed, as the steward does."""
-    desk.grant_license(COUNCIL)
+    node.grant_license(COUNCIL)
     electors = [KEYS[name].principal for name in ("ed", "eli", "eva")]
     formation = {"optional_roles": ["scribe"], "until_ms": 4_071_213_000_000}
     inputs = {"roles": ["tech-lead"], "electorate": electors, "threshold": 2, "formation": formation}
-    desk.does(COUNCIL, "COUNCIL_PROFILES_LOADED", inputs, by="node")
+    node.does(COUNCIL, "COUNCIL_PROFILES_LOADED", inputs, by="node")
 
 
-async def working(desk: Desk, ask: Caller) -> None:
+async def working(node: UnreplicatedNode, ask: Caller) -> None:
     """Bring the same council to work: with two members and two tasks in a locked plan."""
-    await forming(desk, ask)
+    await forming(node, ask)
     for agent, role in (("chorus-7", "tech-lead"), ("chorus-8", "scribe")):
         await register(ask, agent)
         assert (await claim(ask, agent, role)).status == 201
-    desk.does(COUNCIL, "COUNCIL_QUORUM_CERT", _certificate(desk), by="proposer")
+    node.does(COUNCIL, "COUNCIL_QUORUM_CERT", _certificate(node), by="proposer")
     corpus, environment = digest("test", "corpus"), digest("test", "environment")
     assert (await ingest(ask, {"project_id": COUNCIL, "sources": ["https://git.example/atlas"]})).status == 200
-    desk.does(COUNCIL, "INGESTION_FETCHED", {"content_hash": corpus}, by="proposer")
-    desk.does(COUNCIL, "INGESTION_VALIDATED", {"outcomes": {"schema": "ok"}}, by="proposer")
-    desk.does(COUNCIL, "INGESTION_INDEXED", {"content_hash": corpus}, by="proposer")
-    desk.states("tool", "git", {"reachable": True, "version": "2"})
-    desk.does(COUNCIL, "COUNCIL_TOOLING_SYNCED", {"content_hash": corpus, "pins": {"git": "2"}}, by="proposer")
-    desk.states("capacity", "default", {"units_free": 9})
+    node.does(COUNCIL, "INGESTION_FETCHED", {"content_hash": corpus}, by="proposer")
+    node.does(COUNCIL, "INGESTION_VALIDATED", {"outcomes": {"schema": "ok"}}, by="proposer")
+    node.does(COUNCIL, "INGESTION_INDEXED", {"content_hash": corpus}, by="proposer")
+    node.states("tool", "git", {"reachable": True, "version": "2"})
+    node.does(COUNCIL, "COUNCIL_TOOLING_SYNCED", {"content_hash": corpus, "pins": {"git": "2"}}, by="proposer")
+    node.states("capacity", "default", {"units_free": 9})
     vm = {"name": "vm", "kind": "vm", "units": 1}
-    desk.does(COUNCIL, "ENVIRONMENT_CAPACITY_ALLOCATED", {"assets": [vm]}, by="proposer")
-    desk.does(COUNCIL, "ENVIRONMENT_EFFECT_REQUESTED", {"asset": "vm", "effect": "up"}, by="proposer")
+    node.does(COUNCIL, "ENVIRONMENT_CAPACITY_ALLOCATED", {"assets": [vm]}, by="proposer")
+    node.does(COUNCIL, "ENVIRONMENT_EFFECT_REQUESTED", {"asset": "vm", "effect": "up"}, by="proposer")
     receipt = {"asset": "vm", "effect": "up", "receipt": digest("test", "receipt")}
-    desk.does(COUNCIL, "ENVIRONMENT_EFFECT_CONFIRMED", receipt, by="proposer")
-    desk.does(COUNCIL, "ENVIRONMENT_PROVISIONED", {"environment_hash": environment}, by="proposer")
-    desk.states("health", COUNCIL, {"status": "green"})
-    desk.does(COUNCIL, "ENVIRONMENT_HEALTHY", {"content_hash": corpus}, by="proposer")
+    node.does(COUNCIL, "ENVIRONMENT_EFFECT_CONFIRMED", receipt, by="proposer")
+    node.does(COUNCIL, "ENVIRONMENT_PROVISIONED", {"environment_hash": environment}, by="proposer")
+    node.states("health", COUNCIL, {"status": "green"})
+    node.does(COUNCIL, "ENVIRONMENT_HEALTHY", {"content_hash": corpus}, by="proposer")
     pins = {
         "content_hash": corpus,
-        "member_set_hash": regions(desk).council.member_set_hash,
+        "member_set_hash": regions(node).council.member_set_hash,
         "environment_hash": environment,
     }
-    desk.does(COUNCIL, "EXECUTION_BEGUN", pins, by="proposer")
+    node.does(COUNCIL, "EXECUTION_BEGUN", pins, by="proposer")
     tasks = {"survey": "Survey the archive", "index.all": "Index everything"}
-    desk.does(
+    node.does(
         COUNCIL, "EXECUTION_PLAN_LOCKED", {**pins, "plan_hash": digest("test", "plan"), "tasks": tasks}, by="proposer"
     )
 
 
-def _certificate(desk: Desk) -> dict[str, Any]:
-    on = asked(desk.machine, project=COUNCIL)
-    ballots = [cast(on, desk.machine, KEYS[name].principal, KEYS[name].sign) for name in ("ed", "eli")]
+def _certificate(node: UnreplicatedNode) -> dict[str, Any]:
+    on = asked(node.machine, project=COUNCIL)
+    ballots = [cast(on, node.machine, KEYS[name].principal, KEYS[name].sign) for name in ("ed", "eli")]
     votes = [{"voter": each.voter, "vote": each.vote, "signature": each.signature} for each in ballots]
     return {"election": on.election, "member_set_hash": on.member_set_hash, "threshold": 2, "votes": votes}
 

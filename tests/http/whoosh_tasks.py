@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.providers.whoosh_settings import WhooshSettings
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.whoosh_callers import FLEET, SERVICE, WHOOSH, bearer
 
 REPOSITORY = "https://git.example/acme/atlas"
@@ -11,18 +11,18 @@ TASK = "atlas.issue-1"
 
 
 @pytest.fixture
-def desk():
-    desk = Desk(
+def node():
+    node = UnreplicatedNode(
         whoosh=WhooshSettings(access=WHOOSH.access, rate_per_minute=0), settings={"window_source": "always_open"}
     )
-    desk.begins("atlas", REPOSITORY)
-    return desk
+    node.begins("atlas", REPOSITORY)
+    return node
 
 
 @pytest.fixture
-def steps(desk):
+def steps(node):
     seen = []
-    desk.on_applied.append(lambda applied: seen.extend(outcome.transition for outcome in applied.outcomes))
+    node.on_applied.append(lambda applied: seen.extend(outcome.transition for outcome in applied.outcomes))
     return seen
 
 

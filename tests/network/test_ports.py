@@ -16,14 +16,14 @@ from cluster.network.closing import close_listening_port
 from cluster.network.opening import ACCEPTORS_PER_SOCKET, add_acceptor_servers, open_listening_port
 from tests.helpers.needs import needs_linux
 from tests.helpers.node.terminal import port_of
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 Port = AbstractAsyncContextManager[int]
 
 
 @asynccontextmanager
 async def public_port() -> AsyncIterator[int]:
-    async with port_of(Desk()) as listener:
+    async with port_of(UnreplicatedNode()) as listener:
         yield listener.port
 
 

@@ -40,7 +40,7 @@ from swoosh.outcome import Accepted, Answer, Code, Refused, Unavailable
 from swoosh.quorum import SubmittedVote
 from tests.helpers.common.running import turns
 from tests.helpers.core.electors import asked, cast
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 from tests.helpers.raft.peer_members import Papers
 from tests.helpers.raft.peers import reached
 
@@ -541,8 +541,8 @@ def papers(tmp_path_factory: pytest.TempPathFactory) -> Papers:
     return Papers(tmp_path_factory.mktemp("papers"))
 
 
-class Leader(Desk):
-    """A desk that records what was submitted to it."""
+class Leader(UnreplicatedNode):
+    """A node that records what was submitted to it."""
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -614,16 +614,16 @@ async def test_nothing_is_sent_to_a_leader_with_another_certificate(papers: Pape
 # --- votes ------------------------------------------------------------------------------------------------------------
 
 
-def ballot(desk: Desk, name: str) -> SubmittedVote:
-    return cast(asked(desk.machine), desk.machine, KEYS[name].principal, KEYS[name].sign)
+def ballot(node: UnreplicatedNode, name: str) -> SubmittedVote:
+    return cast(asked(node.machine), node.machine, KEYS[name].principal, KEYS[name].sign)
 
 
 async def test_a_vote_and_the_list_of_votes_are_forwarded_over_mutual_tls(papers: Papers) -> None:
-    desk, clock = Desk(), SystemClock()
-    desk.elect()
-    async with reached(desk, papers) as way:
+    node, clock = UnreplicatedNode(), SystemClock()
+    node.elect()
+    async with reached(node, papers) as way:
         forwarder = create_forwarder(way, clock)
-        vote = ballot(desk, "ed")
+        vote = ballot(node, "ed")
         taken = [
             await forwarder.forward_vote_and_fetch_tally("n2", "default", each, clock.monotonic() + 20)
             for each in (vote, vote, None)

@@ -39,7 +39,7 @@ class Sink:
         return DeliveryResult(delivered=list(records))
 
 
-class Site:
+class GroupWithArchive:
     """Three nodes with one archive and one sink."""
 
     def __init__(self):
@@ -96,7 +96,7 @@ def site(monkeypatch):
     monkeypatch.setattr(remover, "RECORDS_PER_REMOVAL_MAX", 4)
     monkeypatch.setattr(remover, "FILE_RECORDS", 6)
     monkeypatch.setattr(remover, "BLOCKED_REMOVAL_RETRY_MS", 500)
-    made = Site()
+    made = GroupWithArchive()
     with made.group:
         yield made
 

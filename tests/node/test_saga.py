@@ -23,7 +23,7 @@ from swoosh import state
 from swoosh.outcome import Accepted, Answer
 from swoosh.state import Asset
 from tests.helpers.raft.group import Group, NodeHost, accepted
-from tests.helpers.standins.receiver import ADDRESS, URL, Dead, Site, Way
+from tests.helpers.standins.receiver import ADDRESS, URL, Dead, ReceiverHost, Way
 
 PROJECT = "atlas"
 REST_SECONDS = 10.0
@@ -46,7 +46,7 @@ EDGES = {
 class Town:
     """A group, a receiver, and a project with one asset."""
 
-    def __init__(self, group: Group, site: Site, ways: dict[str, Way]) -> None:
+    def __init__(self, group: Group, site: ReceiverHost, ways: dict[str, Way]) -> None:
         self.group, self.site, self.ways = group, site, ways
         self.deaths: list[str] = []
 
@@ -149,7 +149,7 @@ class Town:
 
 @contextmanager
 def town(seed: int, **how: Any) -> Iterator[Town]:
-    site, ways = Site(), dict[str, Way]()
+    site, ways = ReceiverHost(), dict[str, Way]()
 
     def providers(host: NodeHost, rules: OutboundRules, store: Store) -> list[Provider]:
         ways[host.name] = Way(site, rules, host.clock, host.cluster.later)

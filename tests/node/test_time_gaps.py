@@ -13,7 +13,7 @@ from tests.helpers.raft.group import Group, accepted
 PERIOD = 10.0
 
 
-class Site:
+class GroupWithRetention:
     """A cluster with a period and one record."""
 
     def __init__(self, group, *, has_period=True):
@@ -65,13 +65,13 @@ def make_group(nodes):
 @pytest.fixture(params=[1, 3])
 def site(request):
     with make_group(request.param) as group:
-        yield Site(group)
+        yield GroupWithRetention(group)
 
 
 @pytest.fixture
 def single():
     with make_group(1) as group:
-        yield Site(group)
+        yield GroupWithRetention(group)
 
 
 def test_a_gap_survives_restarts_and_counts_once_an_admin_accepts_it(site):
@@ -133,7 +133,7 @@ def test_an_idle_cluster_needs_nobody_after_a_restart(single):
 @pytest.mark.slow
 def test_a_change_of_leader_leaves_no_gap_that_matters():
     with make_group(3) as group:
-        site = Site(group)
+        site = GroupWithRetention(group)
         group.run(0.5 * PERIOD)
         group.leading().kill()
         group.run_until(lambda: site.has_removed, 0.8 * PERIOD)
@@ -149,7 +149,7 @@ def test_a_node_that_boots_on_a_low_disk_still_removes_old_records(single):
 
 def test_a_period_that_is_set_after_a_wrong_boot_removes_nothing_early():
     with make_group(1) as group:
-        site = Site(group, has_period=False)
+        site = GroupWithRetention(group, has_period=False)
         site.boot(ahead=40 * 86_400)
         site.set_period()
         group.run(3.0)
@@ -159,7 +159,7 @@ def test_a_period_that_is_set_after_a_wrong_boot_removes_nothing_early():
 def test_time_is_observed_without_a_period_too(monkeypatch):
     monkeypatch.setattr(time_observer, "UNHURRIED_SECONDS", 0.5)
     with make_group(1) as group:
-        site = Site(group, has_period=False)
+        site = GroupWithRetention(group, has_period=False)
         group.run(1.2 * PERIOD)
         site.boot()
         site.set_period()

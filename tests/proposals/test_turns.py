@@ -78,7 +78,7 @@ def test_a_step_that_can_be_stale_keeps_its_claim_to_a_turn():
     assert [may_need_turn(item, chart) for item in items] == [False, True, True]
 
 
-class Desk:
+class SchedulingLeader:
     """A leader that judges and applies each proposal at once."""
 
     def __init__(self) -> None:
@@ -95,11 +95,11 @@ class Desk:
         return asyncio.ensure_future(self.turns.submit(item, until))
 
 
-async def waiting(desk: Desk, *keys: str) -> list[asyncio.Task[Answer]]:
+async def waiting(leader: SchedulingLeader, *keys: str) -> list[asyncio.Task[Answer]]:
     """Callers that are late, in this order. The first one has its turn."""
     asked = []
     for key in keys:
-        asked.append(desk.ask(key, desk.old))
+        asked.append(leader.ask(key, leader.old))
         await turns(10)
     assert [each.done() for each in asked] == [True] + [False] * (len(keys) - 1)
     return asked
@@ -112,61 +112,61 @@ def newest(asked: asyncio.Task[Answer]) -> str:
 
 
 async def test_the_next_caller_learns_head_when_the_first_has_its_answer() -> None:
-    desk = Desk()
-    assert isinstance(await desk.ask("other"), Accepted)
-    first, second, third = await waiting(desk, "a", "b", "c")
-    assert newest(first) == desk.solo.head()
-    assert isinstance(await desk.ask("a", newest(first)), Accepted)
+    leader = SchedulingLeader()
+    assert isinstance(await leader.ask("other"), Accepted)
+    first, second, third = await waiting(leader, "a", "b", "c")
+    assert newest(first) == leader.solo.head()
+    assert isinstance(await leader.ask("a", newest(first)), Accepted)
     await turns(10)
-    assert newest(second) == desk.solo.head() and not third.done()
+    assert newest(second) == leader.solo.head() and not third.done()
 
 
 async def test_a_caller_that_does_not_use_its_turn_delays_the_others_only_briefly() -> None:
-    desk = Desk()
-    await desk.ask("other")
-    _, second, third = await waiting(desk, "a", "b", "c")
-    desk.clock.advance(TURN_TIMEOUT_SECONDS)
+    leader = SchedulingLeader()
+    await leader.ask("other")
+    _, second, third = await waiting(leader, "a", "b", "c")
+    leader.clock.advance(TURN_TIMEOUT_SECONDS)
     await turns(10)
-    assert newest(second) == desk.solo.head() and not third.done()
-    assert isinstance(await desk.ask("a"), Accepted), "it may still be the faster one"
-    back = desk.ask("b", newest(second))
+    assert newest(second) == leader.solo.head() and not third.done()
+    assert isinstance(await leader.ask("a"), Accepted), "it may still be the faster one"
+    back = leader.ask("b", newest(second))
     await turns(10)
-    assert newest(back) == desk.solo.head() and not third.done(), "who lost against it keeps its place"
+    assert newest(back) == leader.solo.head() and not third.done(), "who lost against it keeps its place"
 
 
 async def test_a_newcomer_with_the_newest_head_does_not_overtake() -> None:
-    desk = Desk()
-    await desk.ask("other")
-    first, second = await waiting(desk, "a", "b")
-    newcomer = desk.ask("new")
+    leader = SchedulingLeader()
+    await leader.ask("other")
+    first, second = await waiting(leader, "a", "b")
+    newcomer = leader.ask("new")
     await turns(10)
     assert not newcomer.done()
-    assert isinstance(await desk.ask("a", newest(first)), Accepted)
+    assert isinstance(await leader.ask("a", newest(first)), Accepted)
     await turns(10)
-    assert newest(second) == desk.solo.head() and not newcomer.done()
+    assert newest(second) == leader.solo.head() and not newcomer.done()
 
 
 async def test_a_caller_whose_time_ran_out_keeps_its_place() -> None:
-    desk = Desk()
-    await desk.ask("other")
-    first = desk.ask("a", desk.old)
-    second = desk.ask("b", desk.old, until=TURN_TIMEOUT_SECONDS / 2)
-    third = desk.ask("c", desk.old)
+    leader = SchedulingLeader()
+    await leader.ask("other")
+    first = leader.ask("a", leader.old)
+    second = leader.ask("b", leader.old, until=TURN_TIMEOUT_SECONDS / 2)
+    third = leader.ask("c", leader.old)
     await turns(10)
-    desk.clock.advance(TURN_TIMEOUT_SECONDS / 2)
+    leader.clock.advance(TURN_TIMEOUT_SECONDS / 2)
     await turns(10)
     assert second.done() and not third.done()
-    again = desk.ask("b", desk.old)
+    again = leader.ask("b", leader.old)
     await turns(10)
-    assert isinstance(await desk.ask("a", newest(first)), Accepted)
+    assert isinstance(await leader.ask("a", newest(first)), Accepted)
     await turns(10)
-    assert newest(again) == desk.solo.head() and not third.done()
+    assert newest(again) == leader.solo.head() and not third.done()
 
 
 async def test_everyone_is_answered_when_the_leader_steps_down() -> None:
-    desk = Desk()
-    await desk.ask("other")
-    asked = await waiting(desk, "a", "b", "c")
-    desk.turns.wake_all_waiting_callers()
+    leader = SchedulingLeader()
+    await leader.ask("other")
+    asked = await waiting(leader, "a", "b", "c")
+    leader.turns.wake_all_waiting_callers()
     await turns(10)
-    assert [newest(each) for each in asked] == [desk.solo.head()] * 3
+    assert [newest(each) for each in asked] == [leader.solo.head()] * 3

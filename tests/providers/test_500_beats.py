@@ -27,7 +27,7 @@ from cluster.standins.backbeat import (
 )
 from swoosh.outcome import Refused
 from swoosh.wal import WalRecord
-from tests.helpers.node.backbeat_node import BEATS, REPORTS, Band
+from tests.helpers.node.backbeat_node import BEATS, REPORTS, BackbeatNode
 
 BEATS_PLAYED = 500
 BAD_LUCK = BackbeatSimulationSettings(jitter=0.6, loss=0.1, twice=0.1, disorder=0.1, tempo_every=8, restart_at=300)
@@ -40,14 +40,14 @@ SUBJECTS = {"beat": BEATS, "report": REPORTS}
 class Concert:
     """The beats that were sent, the proposals and refusals, and the records of the replayed log."""
 
-    band: Band
+    band: BackbeatNode
     played: list[BeatPhase]
     closed: Counter[str]
     records: list[WalRecord]
 
 
 async def play(score: BackbeatSimulationSettings, beats: int) -> Concert:
-    band = Band()
+    band = BackbeatNode()
     entropy = SeededEntropy(f"callers/{score.seed}")
     played = list(islice(generate_beat_phases(score, band.now_ms), beats * len(BEAT_PHASES)))
     end, closed = played[-1].to_ms, Counter[str]()

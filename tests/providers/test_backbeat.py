@@ -21,7 +21,7 @@ from cluster.standins import backbeat as standin
 from cluster.standins.backbeat import BeatPhase
 from swoosh import facts, signing, windows
 from swoosh.facts import StoredFact
-from tests.helpers.node.backbeat_node import CLAIMS, PACE_MS, REPORTS, Band
+from tests.helpers.node.backbeat_node import CLAIMS, PACE_MS, REPORTS, BackbeatNode
 
 WINDOW, LATER = "a" * 32, "b" * 32
 BEAT_MS = 60_000
@@ -29,14 +29,16 @@ THIRD_MS = BEAT_MS // 3
 
 
 @pytest.fixture
-async def band() -> AsyncIterator[Band]:
-    made = Band()
+async def band() -> AsyncIterator[BackbeatNode]:
+    made = BackbeatNode()
     await made.start()
     yield made
     await made.stop()
 
 
-def frame(band: Band, beat: int, phase: str = "plan", *, left_ms: int = THIRD_MS, **change: Any) -> dict[str, Any]:
+def frame(
+    band: BackbeatNode, beat: int, phase: str = "plan", *, left_ms: int = THIRD_MS, **change: Any
+) -> dict[str, Any]:
     """A correct frame for the current time, at 1 BPM. The phase ends in ``left_ms``."""
     now = band.now_ms
     span = BeatPhase(beat, beat % 4 == 0, phase, WINDOW, 1.0, now + left_ms - THIRD_MS, now + left_ms)
@@ -51,7 +53,7 @@ def report(first: int, last: int, window: str = WINDOW) -> dict[str, Any]:
 # --- what is put on record --------------------------------------------------------------------------------------------
 
 
-async def test_a_frame_becomes_a_fact_that_is_valid_while_its_window_is_known(band: Band) -> None:
+async def test_a_frame_becomes_a_fact_that_is_valid_while_its_window_is_known(band: BackbeatNode) -> None:
     assert band.provider.problem is not None and "no fresh beat" in band.provider.problem
     await band.hear(frame(band, 480))
     (fact,) = band.facts
@@ -63,20 +65,20 @@ async def test_a_frame_becomes_a_fact_that_is_valid_while_its_window_is_known(ba
     assert windows.find_current_window(band.solo.machine.registry, band.now_ms) is not None
 
 
-async def test_the_lifetime_of_a_frame_depends_on_the_tempo(band: Band) -> None:
+async def test_the_lifetime_of_a_frame_depends_on_the_tempo(band: BackbeatNode) -> None:
     await band.hear(frame(band, 1, tempo_bpm=24.0))
     await band.hear(frame(band, 2, tempo_bpm=0.5))
     assert [fact.expires_at - fact.observed_at for fact in band.facts] == [5_000, 240_000]
 
 
-async def test_only_later_frames_count(band: Band) -> None:
+async def test_only_later_frames_count(band: BackbeatNode) -> None:
     for beat, phase in ((5, "execute"), (5, "execute"), (5, "plan"), (4, "review"), (5, "review"), (6, "plan")):
         await band.hear(frame(band, beat, phase))
     assert band.recorded() == [(5, "execute"), (5, "review"), (6, "plan")]
     assert band.provider.counts["repeated"] == 1 and band.provider.counts["backward"] == 2
 
 
-async def test_a_finished_phase_opens_no_window(band: Band) -> None:
+async def test_a_finished_phase_opens_no_window(band: BackbeatNode) -> None:
     await band.hear(frame(band, 5, left_ms=0))
     await band.hear(frame(band, 5, "execute", left_ms=-1))
     assert not band.facts and band.provider.counts["late"] == 2
@@ -85,7 +87,7 @@ async def test_a_finished_phase_opens_no_window(band: Band) -> None:
 
 
 @pytest.mark.slow
-async def test_a_restarted_pulse_is_accepted_after_its_old_count_has_expired(band: Band) -> None:
+async def test_a_restarted_pulse_is_accepted_after_its_old_count_has_expired(band: BackbeatNode) -> None:
     await band.hear(frame(band, 900))
     await band.pass_ms(2 * BEAT_MS - 2 * PACE_MS)
     await band.hear(frame(band, 0))
@@ -94,13 +96,13 @@ async def test_a_restarted_pulse_is_accepted_after_its_old_count_has_expired(ban
     assert band.recorded() == [(900, "plan"), (0, "execute")]
 
 
-async def test_missing_beats_are_counted(band: Band) -> None:
+async def test_missing_beats_are_counted(band: BackbeatNode) -> None:
     for beat in (1, 2, 5):
         await band.hear(frame(band, beat))
     assert band.provider.counts["missing"] == 2
 
 
-async def test_only_the_newest_frame_of_a_burst_is_proposed(band: Band) -> None:
+async def test_only_the_newest_frame_of_a_burst_is_proposed(band: BackbeatNode) -> None:
     band.stuck = asyncio.Event()
     await band.hear(frame(band, 1))
     for beat in (2, 4, 3):
@@ -114,7 +116,7 @@ async def test_only_the_newest_frame_of_a_burst_is_proposed(band: Band) -> None:
     assert band.provider.counts["collapsed"] == 2
 
 
-async def test_a_flood_of_frames_does_not_fill_the_log(band: Band) -> None:
+async def test_a_flood_of_frames_does_not_fill_the_log(band: BackbeatNode) -> None:
     for beat in range(500):
         band.say(frame(band, beat))
         await band.pass_ms(1)
@@ -123,7 +125,7 @@ async def test_a_flood_of_frames_does_not_fill_the_log(band: Band) -> None:
     assert band.recorded()[-1] == (499, "plan")
 
 
-async def test_facts_of_another_provider_are_treated_like_our_own(band: Band) -> None:
+async def test_facts_of_another_provider_are_treated_like_our_own(band: BackbeatNode) -> None:
     strange = facts.BeatFact("lab", 5, False, "coda", band.now_ms + 1, 0, WINDOW)
     band.solo.fact("beat", "backbeat", msgspec.to_builtins(strange), by="probe")
     await band.hear(frame(band, 4))
@@ -132,12 +134,14 @@ async def test_facts_of_another_provider_are_treated_like_our_own(band: Band) ->
     assert band.recorded() == [(5, "plan")] and band.recorded("bar_report") == [3]
 
 
-async def test_frames_for_another_cluster_are_ignored(band: Band) -> None:
+async def test_frames_for_another_cluster_are_ignored(band: BackbeatNode) -> None:
     await band.hear(frame(band, 1, cluster_id="attic"))
     assert not band.facts and band.provider.counts["foreign"] == 1
 
 
-async def test_malformed_frames_are_counted_and_reported_once(band: Band, capsys: pytest.CaptureFixture[str]) -> None:
+async def test_malformed_frames_are_counted_and_reported_once(
+    band: BackbeatNode, capsys: pytest.CaptureFixture[str]
+) -> None:
     for _ in range(3):
         await band.hear({"bar": 1, "beat": 2})
         await band.hear(b"noise")
@@ -147,7 +151,7 @@ async def test_malformed_frames_are_counted_and_reported_once(band: Band, capsys
     assert capsys.readouterr().out.count("messages are ignored") == 2
 
 
-async def test_the_newest_report_is_recorded(band: Band) -> None:
+async def test_the_newest_report_is_recorded(band: BackbeatNode) -> None:
     await band.hear(report(0, 3), REPORTS)
     await band.hear(report(0, 3), REPORTS)
     await band.hear(report(4, 7, LATER), REPORTS)
@@ -158,7 +162,7 @@ async def test_the_newest_report_is_recorded(band: Band) -> None:
     assert len({fact.subject for fact in band.facts}) == 1, "reports replace each other: the board does not grow"
 
 
-async def test_a_new_leader_treats_frames_like_the_old_one(band: Band) -> None:
+async def test_a_new_leader_treats_frames_like_the_old_one(band: BackbeatNode) -> None:
     await band.hear(frame(band, 7))
     await band.stop()
     await band.start()
@@ -167,7 +171,7 @@ async def test_a_new_leader_treats_frames_like_the_old_one(band: Band) -> None:
     assert band.recorded() == [(7, "plan"), (7, "execute")]
 
 
-async def test_a_fact_that_is_refused_is_tried_with_the_next_frame(band: Band) -> None:
+async def test_a_fact_that_is_refused_is_tried_with_the_next_frame(band: BackbeatNode) -> None:
     probe = band.solo.principals["probe"]
     assert band.solo.propose("IDENTITY_REVOKED", {"principal": probe, "reason": "a story"})
     await band.hear(frame(band, 1))
@@ -261,7 +265,7 @@ def test_a_frame_opens_windows_exactly_as_the_contract_says(
 # --- what is claimed --------------------------------------------------------------------------------------------------
 
 
-async def test_the_cluster_sends_one_claim_per_beat_signed_by_the_node(band: Band) -> None:
+async def test_the_cluster_sends_one_claim_per_beat_signed_by_the_node(band: BackbeatNode) -> None:
     for beat, phase in ((1, "plan"), (1, "execute"), (1, "review"), (2, "plan"), (2, "plan")):
         await band.hear(frame(band, beat, phase, hlc="ffff:ffff:0007"))
     claims = [msgspec.json.decode(said.data, type=BackbeatStatusMessage) for said in band.broker.said]
@@ -277,7 +281,7 @@ async def test_the_cluster_sends_one_claim_per_beat_signed_by_the_node(band: Ban
 
 
 async def test_a_claim_reports_the_phase_of_most_projects() -> None:
-    band = Band(window_source="always_open")
+    band = BackbeatNode(window_source="always_open")
     solo = band.solo
     steer.drive(solo, lambda r: r.execution.phase == "WORK")
     await band.start()
@@ -301,7 +305,7 @@ async def test_a_claim_reports_the_phase_of_most_projects() -> None:
 # --- when nothing may leave -------------------------------------------------------------------------------------------
 
 
-async def test_the_connection_follows_the_license_gate(band: Band) -> None:
+async def test_the_connection_follows_the_license_gate(band: BackbeatNode) -> None:
     assert len(band.broker.lines) == 1
     band.gate.closed = "the license of this cluster is denied"
     await band.pass_ms(round(POLL_SECONDS * 1000))
@@ -315,7 +319,7 @@ async def test_the_connection_follows_the_license_gate(band: Band) -> None:
 
 async def test_the_connection_closes_shortly_before_grace_ends() -> None:
     """An open connection answers pings, and closing it sends a packet too."""
-    band = Band(license_grace_ms=60_000)
+    band = BackbeatNode(license_grace_ms=60_000)
     band.grant_license(lasts_ms=60_000)
     await band.start()
     over = band.now_ms + 120_000
@@ -330,7 +334,7 @@ async def test_the_connection_closes_shortly_before_grace_ends() -> None:
     await band.stop()
 
 
-async def test_nothing_is_published_after_the_gate_has_closed(band: Band) -> None:
+async def test_nothing_is_published_after_the_gate_has_closed(band: BackbeatNode) -> None:
     band.stuck = asyncio.Event()
     await band.hear(frame(band, 1))
     band.gate.closed = "over"
@@ -339,7 +343,7 @@ async def test_nothing_is_published_after_the_gate_has_closed(band: Band) -> Non
     assert band.recorded() == [(1, "plan")] and not band.broker.said
 
 
-async def test_a_blocked_entry_does_not_keep_the_connection_open(band: Band) -> None:
+async def test_a_blocked_entry_does_not_keep_the_connection_open(band: BackbeatNode) -> None:
     band.stuck = asyncio.Event()
     await band.hear(frame(band, 1))
     band.gate.closed = "over"
@@ -350,7 +354,7 @@ async def test_a_blocked_entry_does_not_keep_the_connection_open(band: Band) -> 
 # --- when the broker is away ------------------------------------------------------------------------------------------
 
 
-async def test_the_provider_reconnects_to_a_restarted_broker(band: Band) -> None:
+async def test_the_provider_reconnects_to_a_restarted_broker(band: BackbeatNode) -> None:
     await band.hear(frame(band, 1))
     band.broker.stop()
     await band.pass_ms(5_000)
@@ -361,7 +365,7 @@ async def test_the_provider_reconnects_to_a_restarted_broker(band: Band) -> None
     assert band.recorded() == [(1, "plan"), (2, "plan")]
 
 
-async def test_a_replaced_leader_closes_its_connection(band: Band) -> None:
+async def test_a_replaced_leader_closes_its_connection(band: BackbeatNode) -> None:
     await band.stop()
     assert not band.broker.lines
     await band.hear(frame(band, 1))

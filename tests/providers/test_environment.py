@@ -21,7 +21,7 @@ from cluster.runtime.randomness import SeededEntropy
 from swoosh.outcome import Code, build_not_admitted_response
 from swoosh.state import Asset
 from tests.helpers.node.leading import Leading
-from tests.helpers.standins.receiver import ADDRESS, URL, Site, Way
+from tests.helpers.standins.receiver import ADDRESS, URL, ReceiverHost, Way
 
 EVERY = 5.0
 LOST = build_not_admitted_response(Code.NO_LEADER, "not now")
@@ -35,7 +35,7 @@ class House(Leading):
 
     def __init__(self) -> None:
         super().__init__()
-        self.site = Site()
+        self.site = ReceiverHost()
         rules = OutboundRules(self.clock, (ADDRESS,))
         rules.closed = LicenseGate(self.solo.machine, self.clock).get_block_reason
         self.way = Way(self.site, rules, self.clock, self.clock.call_later)

@@ -13,7 +13,7 @@ from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SeededEntropy
 
 
-class Desk:
+class RecordingPool:
     def __init__(self) -> None:
         self.clock = ManualClock()
         self.pool = ProviderTaskPool(self.clock, SeededEntropy(1))
@@ -37,35 +37,35 @@ class Desk:
 
 
 async def test_a_successful_task_sets_its_next_time() -> None:
-    desk = Desk()
-    await desk.go(35.0)
-    assert desk.tries == [0.0, 10.0, 20.0, 30.0]
-    assert desk.pool.problem is None
+    recorder = RecordingPool()
+    await recorder.go(35.0)
+    assert recorder.tries == [0.0, 10.0, 20.0, 30.0]
+    assert recorder.pool.problem is None
 
 
 @pytest.mark.slow
 async def test_a_task_that_fails_for_a_day_is_still_retried() -> None:
-    desk = Desk()
-    desk.error = ProviderTaskError("no")
-    await desk.go(86_400.0, step=5.0)
-    pauses = [later - sooner for sooner, later in pairwise(desk.tries)]
-    assert len(desk.tries) > 2_000 and max(pauses) <= PAUSE_MAX_SECONDS + 5.0
-    desk.error = None
-    await desk.go(PAUSE_MAX_SECONDS + 5.0)
-    assert desk.pool.problem is None
+    recorder = RecordingPool()
+    recorder.error = ProviderTaskError("no")
+    await recorder.go(86_400.0, step=5.0)
+    pauses = [later - sooner for sooner, later in pairwise(recorder.tries)]
+    assert len(recorder.tries) > 2_000 and max(pauses) <= PAUSE_MAX_SECONDS + 5.0
+    recorder.error = None
+    await recorder.go(PAUSE_MAX_SECONDS + 5.0)
+    assert recorder.pool.problem is None
 
 
 async def test_a_blocked_task_is_retried_soon() -> None:
     """Nothing was sent, and the gate may open again at any moment."""
-    desk = Desk()
-    desk.error = OutboundBlocked("not now")
-    await desk.go(60.0)
-    assert len(desk.tries) >= 20
-    assert desk.pool.problem == "it: not now"
+    recorder = RecordingPool()
+    recorder.error = OutboundBlocked("not now")
+    await recorder.go(60.0)
+    assert len(recorder.tries) >= 20
+    assert recorder.pool.problem == "it: not now"
 
 
 async def test_an_unexpected_exception_is_not_hidden() -> None:
-    desk = Desk()
-    desk.error = KeyError("a bug")
+    recorder = RecordingPool()
+    recorder.error = KeyError("a bug")
     with pytest.raises(KeyError):
-        await desk.go(5.0)
+        await recorder.go(5.0)

@@ -25,7 +25,7 @@ def stops_are_raised() -> Iterator[None]:
         yield
 
 
-class Desk:
+class CommittedLog:
     """A log of 100 committed entries of 11 bytes each, and the messages its node sends."""
 
     def __init__(
@@ -84,73 +84,73 @@ class Desk:
     ],
 )
 def test_the_log_is_cut_behind_a_snapshot(entries: int, behind: int, applied: int, first: int) -> None:
-    assert Desk(entries=entries).cut(behind, applied) == first
+    assert CommittedLog(entries=entries).cut(behind, applied) == first
 
 
 def test_the_log_is_bounded_in_bytes_too() -> None:
-    desk = Desk(entries=90, size=20 * SIZE)
-    assert desk.retention.needs_snapshot()
-    assert desk.cut() == LAST - 19
-    desk.journal.add(b"\0" + bytes(SIZE - 1), LAST + 1, 3)
-    assert not desk.retention.needs_snapshot(), "a snapshot for one entry is not worth it"
+    member = CommittedLog(entries=90, size=20 * SIZE)
+    assert member.retention.needs_snapshot()
+    assert member.cut() == LAST - 19
+    member.journal.add(b"\0" + bytes(SIZE - 1), LAST + 1, 3)
+    assert not member.retention.needs_snapshot(), "a snapshot for one entry is not worth it"
 
 
 def test_a_lease_keeps_the_log_until_its_peer_has_caught_up() -> None:
-    desk = Desk()
-    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
-    assert desk.cut() == 60
-    desk.matched["n2"] = 59
-    assert desk.retention.list_active_leases() == {"n2": 60}
-    desk.matched["n2"] = 60
-    assert desk.retention.list_active_leases() == {}
-    assert desk.cut() == LAST - 9
+    member = CommittedLog()
+    member.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
+    assert member.cut() == 60
+    member.matched["n2"] = 59
+    assert member.retention.list_active_leases() == {"n2": 60}
+    member.matched["n2"] = 60
+    assert member.retention.list_active_leases() == {}
+    assert member.cut() == LAST - 9
 
 
 def test_only_the_leader_of_the_term_grants_a_lease() -> None:
-    desk = Desk()
-    desk.retention.on_snapshot_install_report("n2", {"t": 4, "index": 60})
-    desk.leads = False
-    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
-    assert desk.retention.list_active_leases() == {}
+    member = CommittedLog()
+    member.retention.on_snapshot_install_report("n2", {"t": 4, "index": 60})
+    member.leads = False
+    member.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
+    assert member.retention.list_active_leases() == {}
 
 
 def test_a_lease_expires_even_if_it_is_requested_again(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(retention, "LEASE_SECONDS", 10.0)
-    desk = Desk()
-    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
-    desk.clock.advance(9.0)
-    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
-    desk.clock.advance(1.0)
-    assert desk.retention.list_active_leases() == {}
+    member = CommittedLog()
+    member.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
+    member.clock.advance(9.0)
+    member.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
+    member.clock.advance(1.0)
+    assert member.retention.list_active_leases() == {}
 
 
 def test_an_expired_lease_does_not_come_back(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(retention, "LEASE_SECONDS", 10.0)
-    desk = Desk()
-    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
-    assert desk.cut() == 60
-    desk.clock.advance(10)
-    assert desk.cut() == LAST - 9
-    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
-    assert desk.retention.list_active_leases() == {}, "the entries that it would keep are gone"
+    member = CommittedLog()
+    member.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
+    assert member.cut() == 60
+    member.clock.advance(10)
+    assert member.cut() == LAST - 9
+    member.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
+    assert member.retention.list_active_leases() == {}, "the entries that it would keep are gone"
 
 
 def test_a_lease_ends_when_it_costs_too_much_disk(monkeypatch: pytest.MonkeyPatch) -> None:
-    desk = Desk()
-    desk.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
+    member = CommittedLog()
+    member.retention.on_snapshot_install_report("n2", {"t": 5, "index": 60})
     monkeypatch.setattr(retention, "LEASED_LOG_BYTES_MAX", 20 * SIZE)
-    assert desk.retention.list_active_leases() == {}
+    assert member.retention.list_active_leases() == {}
 
 
 def test_a_peer_is_told_once_a_second_that_it_is_behind() -> None:
-    desk = Desk()
-    desk.cut()
+    member = CommittedLog()
+    member.cut()
     for _ in range(5):
-        desk.retention.notify_peer_it_is_behind("n2")
-    assert desk.sent == [("n2", {"type": "behind", "t": 5, "first": LAST - 9, "first_term": 2})]
-    desk.clock.advance(BEHIND_NOTICE_INTERVAL_SECONDS)
-    desk.retention.notify_peer_it_is_behind("n2")
-    assert len(desk.sent) == 2
+        member.retention.notify_peer_it_is_behind("n2")
+    assert member.sent == [("n2", {"type": "behind", "t": 5, "first": LAST - 9, "first_term": 2})]
+    member.clock.advance(BEHIND_NOTICE_INTERVAL_SECONDS)
+    member.retention.notify_peer_it_is_behind("n2")
+    assert len(member.sent) == 2
 
 
 @pytest.mark.parametrize(
@@ -173,11 +173,11 @@ def test_a_node_that_lacks_the_start_of_the_leaders_log_is_behind(
         wanted.append((leader, least))
         return None if len(wanted) == 1 else 300
 
-    desk = Desk(install=install)
-    desk.core.raftLastApplied = applied
-    desk.retention.on_behind_notice(peer, message)
+    member = CommittedLog(install=install)
+    member.core.raftLastApplied = applied
+    member.retention.on_behind_notice(peer, message)
     assert wanted == ([("n1", message["first"])] if asked else [])
-    assert desk.sent == []
+    assert member.sent == []
     if asked:
-        desk.retention.on_behind_notice(peer, message)
-        assert desk.sent == [("n1", {"type": "installing", "t": 5, "index": 300})]
+        member.retention.on_behind_notice(peer, message)
+        assert member.sent == [("n1", {"type": "installing", "t": 5, "index": 300})]

@@ -13,7 +13,7 @@ import yaml
 from tests.docs.pages import FENCED
 from tests.helpers.common.source_tree import ROOT
 from tests.helpers.node.terminal import listening
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 LINKS_ADDED_BY_RELEASE = {
     "0.2.0": (
@@ -57,7 +57,7 @@ LINKS = [link for links in LINKS_ADDED_BY_RELEASE.values() for link in links]
 async def test_a_node_serves_the_sections_that_released_alerts_link_to(page):
     anchors = {link.partition("#")[2] for link in LINKS if link.startswith(f"{page}#")}
     async with (
-        listening(Desk(read_tokens=("sesame",))) as url,  # whoever follows a link sends no token
+        listening(UnreplicatedNode(read_tokens=("sesame",))) as url,  # whoever follows a link sends no token
         aiohttp.ClientSession() as session,
         session.get(f"{url}/docs/{page}.md") as response,
     ):

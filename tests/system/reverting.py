@@ -12,9 +12,9 @@ from cluster.agents.revert.reverter import TaskReverter
 from cluster.agents.workspace.factory import WorkspaceFactory
 from swoosh.client import Client, Key
 from tests.cli.conftest import key_file
-from tests.helpers.agents.merging import Story
+from tests.helpers.agents.merging import MergeProject
 from tests.helpers.node.terminal import listening
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 SIGNERS = {"op": "operator", "alice": "agent", "bob": "operator", "pam": "proposer"}
 
@@ -24,9 +24,9 @@ async def story(tmp_path, monkeypatch):
     """Its board is on a node that answers over HTTP, as commands and batches of steps need it."""
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    made, desk = Story(tmp_path), Desk()
-    desk.begins("default")
-    async with listening(desk) as url, AsyncExitStack() as stack:
+    made, node = MergeProject(tmp_path), UnreplicatedNode()
+    node.begins("default")
+    async with listening(node) as url, AsyncExitStack() as stack:
         keys = {signer: Key.load(key_file(tmp_path, name)) for signer, name in SIGNERS.items()}
         clients = {signer: await stack.enter_async_context(Client([url], key=key)) for signer, key in keys.items()}
         made.board = lambda signer="op": MergerBoardWithMemoryFallback(clients[signer], "default", made.clock)

@@ -18,7 +18,7 @@ from cluster.cli import main
 from swoosh.client import Board, Client, Key
 from swoosh.proposal import CLUSTER
 from swoosh.state import TaskRules
-from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.merging import MergeProject, sure
 from tests.helpers.common.gits import Repository
 from tests.system.conftest import Found, Start
 from tests.system.task_states import all_are
@@ -164,9 +164,9 @@ async def test_a_helper_merges_with_keys_that_admins_have_certified(found: Found
 
 
 @pytest.fixture
-def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Story:
+def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> MergeProject:
     """Three tasks that were merged as one batch. The merger's key is trusted."""
-    story = Story(tmp_path)
+    story = MergeProject(tmp_path)
 
     async def merge() -> None:
         await story.rules("PASSWORD=hunter2 true\ntrue")
@@ -179,7 +179,7 @@ def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Story:
     return story
 
 
-def test_a_branch_is_accepted_after_the_user_has_taken_the_work(story: Story) -> None:
+def test_a_branch_is_accepted_after_the_user_has_taken_the_work(story: MergeProject) -> None:
     atlas = story.atlas
     assert atlas.git("log", "-1", "--format=%(trailers:key=Checked)", DEFAULT_TARGET_BRANCH) == (
         "Checked: PASSWORD=*** true\\ntrue (in a batch, 3 of 3)"
@@ -196,7 +196,7 @@ def test_a_branch_is_accepted_after_the_user_has_taken_the_work(story: Story) ->
     assert faults(atlas.path, f"{DEFAULT_TARGET_BRANCH}..main", "--strict") == ["no_receipt"]
 
 
-def test_replace_refs_and_grafts_hide_no_change_and_a_shallow_clone_says_what_it_lacks(story: Story) -> None:
+def test_replace_refs_and_grafts_hide_no_change_and_a_shallow_clone_says_what_it_lacks(story: MergeProject) -> None:
     atlas, real = story.atlas, story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
     shallow = clone(atlas, "shallow", "--depth", "1", "--branch", DEFAULT_TARGET_BRANCH)
     code, output = audit(shallow)
@@ -217,7 +217,7 @@ def test_replace_refs_and_grafts_hide_no_change_and_a_shallow_clone_says_what_it
         assert audit(atlas.path, *words)[0] == 2
 
 
-def test_a_tag_with_the_name_of_a_branch_cannot_empty_the_range(story: Story) -> None:
+def test_a_tag_with_the_name_of_a_branch_cannot_empty_the_range(story: MergeProject) -> None:
     atlas = story.atlas
     slipped_in = atlas.git("commit-tree", "main^{tree}", "-p", DEFAULT_TARGET_BRANCH, "-m", "Undo it all")
     atlas.git("tag", "origin/main", slipped_in)
@@ -227,7 +227,7 @@ def test_a_tag_with_the_name_of_a_branch_cannot_empty_the_range(story: Story) ->
     assert faults(elsewhere, "--strict", f"refs/remotes/origin/main..{slipped_in}") == ["no_receipt"]
 
 
-def test_missing_signatures_and_a_raised_rule_are_shown_and_fail_nothing(story: Story) -> None:
+def test_missing_signatures_and_a_raised_rule_are_shown_and_fail_nothing(story: MergeProject) -> None:
     tip = story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
 
     async def merge() -> None:
@@ -251,7 +251,7 @@ def test_missing_signatures_and_a_raised_rule_are_shown_and_fail_nothing(story: 
     assert "the rules required 2 when it was merged" in output and "the project had no check" in output
 
 
-def test_a_submission_that_was_put_on_the_target_by_hand_gets_a_receipt_with_one_parent(story: Story) -> None:
+def test_a_submission_that_was_put_on_the_target_by_hand_gets_a_receipt_with_one_parent(story: MergeProject) -> None:
     tip = story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
     commit = asyncio.run(story.work("four", {"four": "text"}, after=tip))
     story.atlas.git("branch", "--force", DEFAULT_TARGET_BRANCH, commit)

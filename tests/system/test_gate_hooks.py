@@ -8,7 +8,7 @@ from cluster.agents.policy.submissions.gate_rules import LARGE_FILE_BYTES
 from cluster.agents.workspace import gate_hooks
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import TaskRules
-from tests.helpers.agents.gating import ADA, NO_UNTIDY, Story
+from tests.helpers.agents.gating import ADA, NO_UNTIDY, GatedRepository
 from tests.helpers.needs import needs, needs_linux
 from tests.helpers.standins.scripted_claude import script
 
@@ -17,7 +17,7 @@ from tests.helpers.standins.scripted_claude import script
 def story(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    return Story(tmp_path)
+    return GatedRepository(tmp_path)
 
 
 # --- hooks ------------------------------------------------------------------------------------------------------------

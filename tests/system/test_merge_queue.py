@@ -10,14 +10,14 @@ from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status.queue_status import describe_check_outcome
 from cluster.config import packaged_chart
 from tests.helpers.agents import worker_world
-from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.merging import MergeProject, sure
 
 
 @pytest.fixture
 def story(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    return Story(tmp_path)
+    return MergeProject(tmp_path)
 
 
 async def merged(story, *names, check="! ls *.bad"):
@@ -172,7 +172,7 @@ async def test_a_cluster_with_statechart_4_gets_batches_too(tmp_path, monkeypatc
     older = next(chart for chart in packaged_chart().others if chart.version == "4")
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(worker_world, "Solo", lambda _, **how: Solo(older, **how))
-    story = Story(tmp_path)
+    story = MergeProject(tmp_path)
     await story.rules("! ls *.bad")
     for name, files in {"a": {"readme": "a"}, "b": {"b.bad": "x"}, "c": {"readme": "c"}, "d": {"d": "x"}}.items():
         await story.work(name, files)

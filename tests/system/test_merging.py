@@ -14,17 +14,17 @@ from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from swoosh.state import TaskRules
-from tests.helpers.agents.merging import Story
+from tests.helpers.agents.merging import MergeProject
 
 
 @pytest.fixture
-def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Story:
+def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> MergeProject:
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    return Story(tmp_path)
+    return MergeProject(tmp_path)
 
 
-async def test_a_check_in_the_sandbox_cannot_write_the_checkout(story: Story) -> None:
+async def test_a_check_in_the_sandbox_cannot_write_the_checkout(story: MergeProject) -> None:
     if await choose_sandbox_mode(None, SandboxMode.PROTECT, story.said.append) is SandboxMode.OFF:
         pytest.skip(story.said[0])
     await story.rules(f"! touch {story.atlas.path}/written")
@@ -35,7 +35,9 @@ async def test_a_check_in_the_sandbox_cannot_write_the_checkout(story: Story) ->
 
 
 @pytest.mark.parametrize(("tool", "begin"), [("lfs", "install --local"), ("crypt", "init")])
-async def test_files_behind_a_filter_are_merged_and_checked_as_they_really_are(story: Story, tool, begin) -> None:
+async def test_files_behind_a_filter_are_merged_and_checked_as_they_really_are(
+    story: MergeProject, tool, begin
+) -> None:
     if not shutil.which(f"git-{tool}"):
         pytest.skip(f"git-{tool} is not installed")
     story.atlas.git(tool, *begin.split())
@@ -52,7 +54,7 @@ async def test_files_behind_a_filter_are_merged_and_checked_as_they_really_are(s
     assert (story.atlas.path / "a.bin").read_text() == "new"
 
 
-async def test_several_mergers_at_once_merge_each_task_once(story: Story) -> None:
+async def test_several_mergers_at_once_merge_each_task_once(story: MergeProject) -> None:
     await story.rules("sleep 0.02")
     names = [f"task-{number}" for number in range(5)]
     for name in names:
@@ -62,7 +64,7 @@ async def test_several_mergers_at_once_merge_each_task_once(story: Story) -> Non
     assert set((await story.states()).values()) == {"MERGED"}
 
 
-async def test_mergers_on_several_machines_share_a_remote(story: Story) -> None:
+async def test_mergers_on_several_machines_share_a_remote(story: MergeProject) -> None:
     places = [story.clone(f"clone-{number}") for number in range(2)]
     await story.rules("sleep 0.02")
     names = [f"task-{number}" for number in range(3)]
@@ -84,7 +86,7 @@ async def test_mergers_on_several_machines_share_a_remote(story: Story) -> None:
     )
 
 
-async def test_modes_links_submodules_and_the_settings_of_a_person_do_no_harm(story: Story) -> None:
+async def test_modes_links_submodules_and_the_settings_of_a_person_do_no_harm(story: MergeProject) -> None:
     atlas = story.atlas
     (atlas.path / "run").write_text("#!/bin/sh\n")
     (atlas.path / "run").chmod(0o755)
@@ -108,7 +110,7 @@ async def test_modes_links_submodules_and_the_settings_of_a_person_do_no_harm(st
     assert atlas.git("ls-tree", DEFAULT_TARGET_BRANCH, "run", "link", "library") == kinds
 
 
-async def test_a_check_that_leaves_what_cannot_be_deleted_stops_no_merge(story: Story) -> None:
+async def test_a_check_that_leaves_what_cannot_be_deleted_stops_no_merge(story: MergeProject) -> None:
     # Root may delete any file. So there is also a lock, which stops git for everybody.
     await story.rules('mkdir -p m && touch m/a && chmod a-w m && touch "$(git rev-parse --git-path index.lock)"')
     for name in ("first", "second"):
@@ -118,7 +120,7 @@ async def test_a_check_that_leaves_what_cannot_be_deleted_stops_no_merge(story: 
 
 
 @pytest.mark.parametrize("branch", ["release", DEFAULT_TARGET_BRANCH])
-async def test_a_check_that_ends_on_a_branch_moves_none_and_holds_up_none(story: Story, branch: str) -> None:
+async def test_a_check_that_ends_on_a_branch_moves_none_and_holds_up_none(story: MergeProject, branch: str) -> None:
     story.atlas.git("branch", "release")
     await story.rules(f"git switch --quiet {branch}")
     for name in ("first", "second"):

@@ -10,7 +10,7 @@ from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.tasks.revert import build_revert_source_field
 from cluster.agents.target_branch.policy.reset import describe_reset, format_backup_branch_name
 from cluster.agents.target_branch.reset import TargetResetter
-from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.merging import MergeProject, sure
 
 
 @pytest.fixture
@@ -18,7 +18,7 @@ async def story(tmp_path, monkeypatch):
     """The tasks a, b and c were merged in one batch."""
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    made = Story(tmp_path)
+    made = MergeProject(tmp_path)
     await made.rules("true")
     for name in "abc":
         await made.work(name, {name: "text"})

@@ -41,7 +41,7 @@ class Said(NamedTuple):
     body: dict[str, Any]
 
 
-class Desk:
+class GuideShell:
     """A place to run commands: a directory, a network, and a free port."""
 
     def __init__(self, home: Path, network: list[str], port: int) -> None:
@@ -91,9 +91,9 @@ class Desk:
 
 
 @pytest.fixture
-def desk(tmp_path: Path) -> Iterator[Desk]:
+def shell(tmp_path: Path) -> Iterator[GuideShell]:
     with own_loopback("guide") as network:
-        found = Desk(tmp_path, network or [], PORT if network or is_port_free(PORT) else find_free_port())
+        found = GuideShell(tmp_path, network or [], PORT if network or is_port_free(PORT) else find_free_port())
         yield found
         found.end(signal.SIGKILL)
 
@@ -115,36 +115,36 @@ def commands() -> dict[str, str]:
     return {title: command for title, _, command in (part.partition("\n") for part in parts)}
 
 
-def the_three_lines(desk: Desk) -> None:
+def the_three_lines(shell: GuideShell) -> None:
     """The answers are those of the guide, and repeated commands change nothing."""
     lines = commands()
     health, state, submit = lines["Health check"], lines["Get state"], lines["Submit transition"]
-    desk.until("a node that serves", lambda: desk.ask(SERVES).status == 200)
+    shell.until("a node that serves", lambda: shell.ask(SERVES).status == 200)
     rehearsal = submit.replace("/transition", "/transition?dry_run=true")
-    desk.until("the license", lambda: desk.ask(rehearsal).status == 200)
+    shell.until("the license", lambda: shell.ask(rehearsal).status == 200)
 
-    found = desk.ask(health)
+    found = shell.ask(health)
     assert found.status == 200 and found.body["licensed"] is False
     assert {"licensed", "quarantined", "degraded", "recovering", "hlc_last", "state_hash"} <= set(found.body)
 
-    before = desk.ask(state)
+    before = shell.ask(state)
     assert before.status == 200 and set(before.body) >= {"state_hash", "hlc_last", "projection"}
     regions = {"Meta", "Boot", "Ingestion", "Council", "Environment", "Execution", "Control", "Policy"}
     assert set(before.body["projection"]) >= regions
     assert before.body["projection"]["Boot"]["Phase"] == "LICENSE_CHECK", "nobody booted it but whoever reads this"
 
-    first = desk.ask(submit)
+    first = shell.ask(submit)
     assert first.status == 200 and first.body["success"] is True and first.body["quarantined"] is False
     assert first.body["duplicate"] is False
     assert first.body["state_hash"] != before.body["state_hash"]
-    after = desk.ask(state)  # linearizable: this node has applied it by then, so that /health, which is local, says so
+    after = shell.ask(state)  # linearizable: this node has applied it by then, so that /health, which is local, says so
     assert after.body["state_hash"] == first.body["state_hash"]
-    assert desk.ask(health).body["licensed"] is True
+    assert shell.ask(health).body["licensed"] is True
 
-    again = desk.ask(submit)
+    again = shell.ask(submit)
     assert again.status == 200 and again.body["success"] is True and again.body["duplicate"] is True
     assert again.body["state_hash"] == first.body["state_hash"]
-    assert desk.ask(state).body["hlc_last"] == after.body["hlc_last"]
+    assert shell.ask(state).body["hlc_last"] == after.body["hlc_last"]
 
 
 def test_the_guide_has_three_lines() -> None:
@@ -152,37 +152,37 @@ def test_the_guide_has_three_lines() -> None:
     assert all(command.startswith("curl ") for command in commands().values())
 
 
-def test_the_unchanged_guide_works_with_one_more_variable(desk: Desk) -> None:
+def test_the_unchanged_guide_works_with_one_more_variable(shell: GuideShell) -> None:
     """ "Run", its program being ours now and its paths this test's, and "Test"."""
     run = section("Run").replace("./build/swoosh-server", f"exec {SWOOSH} serve")
-    run = run.replace("=/path/to/", f"={desk.home}/").replace(f"=:{PORT}", f"=:{desk.port}")
+    run = run.replace("=/path/to/", f"={shell.home}/").replace(f"=:{PORT}", f"=:{shell.port}")
     assert run.count("export SWOOSH_") == 3
-    desk.start(f"export SWOOSH_INSECURE_SIGNERS=1\n{run}")
-    the_three_lines(desk)
+    shell.start(f"export SWOOSH_INSECURE_SIGNERS=1\n{run}")
+    the_three_lines(shell)
 
-    desk.end(signal.SIGKILL)
-    desk.start(run)
-    desk.until("the same node", lambda: desk.ask(SERVES).status == 200)
-    found = desk.ask(commands()["Get state"]).body
+    shell.end(signal.SIGKILL)
+    shell.start(run)
+    shell.until("the same node", lambda: shell.ask(SERVES).status == 200)
+    found = shell.ask(commands()["Get state"]).body
     assert found["projection"]["Boot"]["Phase"] == "LICENSED", "what was acknowledged is there after a kill"
-    repeated = desk.ask(commands()["Submit transition"]).body
+    repeated = shell.ask(commands()["Submit transition"]).body
     assert repeated["duplicate"] is True and repeated["state_hash"] == found["state_hash"]
-    assert desk.end() == [0]
-    log = (desk.home / "log").read_text()
+    assert shell.end() == [0]
+    log = (shell.home / "log").read_text()
     assert (
         "a cluster of one node, made now" in log
         and "a cluster of one node, as it was made" in log
         and "INSECURE" in log
     )
-    desk.run(f"{SWOOSH} verify wal/group-of-one/node-1 --replay")
+    shell.run(f"{SWOOSH} verify wal/group-of-one/node-1 --replay")
 
 
-def test_without_that_variable_a_signature_is_needed(desk: Desk) -> None:
+def test_without_that_variable_a_signature_is_needed(shell: GuideShell) -> None:
     run = section("Run").replace("./build/swoosh-server", f"exec {SWOOSH} serve")
-    desk.start(run.replace("=/path/to/", f"={desk.home}/").replace(f"=:{PORT}", f"=:{desk.port}"))
-    desk.until("a node that serves", lambda: desk.ask(SERVES).status == 200)
+    shell.start(run.replace("=/path/to/", f"={shell.home}/").replace(f"=:{PORT}", f"=:{shell.port}"))
+    shell.until("a node that serves", lambda: shell.ask(SERVES).status == 200)
     submit = commands()["Submit transition"]
-    found = desk.ask(submit)
+    found = shell.ask(submit)
     assert (found.status, found.body["code"]) == (401, "UNSIGNED") and "inputs_hash" in found.body["reasons"][1]
-    found = desk.ask(submit.replace('"inputs_hash": "test"', f'"inputs_hash": "{64 * "0"}"'))
+    found = shell.ask(submit.replace('"inputs_hash": "test"', f'"inputs_hash": "{64 * "0"}"'))
     assert (found.status, found.body["code"]) == (401, "UNSIGNED")

@@ -15,7 +15,7 @@ from tests.helpers.standins.receiver import Ground
 from tests.worker.effects import DOWN, UP
 
 
-class Site:
+class RestartableReceiver:
     def __init__(self) -> None:
         self.ledger, self.ground = Ledger(), Ground()
         self.start()
@@ -32,18 +32,18 @@ class Site:
 
 
 @pytest.fixture
-def site() -> Site:
-    return Site()
+def site() -> RestartableReceiver:
+    return RestartableReceiver()
 
 
-def test_a_repeated_request_has_one_effect_and_gets_the_same_receipt(site: Site) -> None:
+def test_a_repeated_request_has_one_effect_and_gets_the_same_receipt(site: RestartableReceiver) -> None:
     receipts = {site.receipt(UP) for _ in range(3)} | {site.receipt(UP | {"term": 6})}
     assert len(receipts) == 1
     check_hashes("receipt", *receipts)
     assert site.ground.standing == {("atlas", "vm-1")} and len(site.ledger) == 1
 
 
-def test_every_effect_has_its_own_receipt(site: Site) -> None:
+def test_every_effect_has_its_own_receipt(site: RestartableReceiver) -> None:
     receipts = [site.receipt(UP), site.receipt(UP | {"asset": "vm-2"}), site.receipt(DOWN)]
     assert len(set(receipts)) == 3
 
@@ -63,11 +63,13 @@ ORDERS: dict[str, list[tuple[dict[str, Any], int]]] = {
 
 
 @pytest.mark.parametrize("requests", ORDERS.values(), ids=ORDERS)
-def test_a_delayed_request_cannot_undo_a_later_one(site: Site, requests: list[tuple[dict[str, Any], int]]) -> None:
+def test_a_delayed_request_cannot_undo_a_later_one(
+    site: RestartableReceiver, requests: list[tuple[dict[str, Any], int]]
+) -> None:
     assert [site.ask(request) for request, _ in requests] == [status for _, status in requests]
 
 
-def test_the_receiver_continues_from_its_ledger(site: Site) -> None:
+def test_the_receiver_continues_from_its_ledger(site: RestartableReceiver) -> None:
     first = site.receipt(UP)
     site.start()
     assert site.receipt(UP) == first
@@ -76,7 +78,7 @@ def test_the_receiver_continues_from_its_ledger(site: Site) -> None:
     assert len(site.ledger) == 1
 
 
-def test_the_receiver_does_not_start_with_an_unreadable_ledger(site: Site) -> None:
+def test_the_receiver_does_not_start_with_an_unreadable_ledger(site: RestartableReceiver) -> None:
     site.ask(UP)
     site.ledger.append(b'{"project": "atlas"}')
     with pytest.raises(ValueError, match="line 2 of the ledger"):
@@ -89,7 +91,9 @@ class Crash(BaseException):
 
 @pytest.mark.parametrize("place", ["receiver.written", "receiver.done"])
 @pytest.mark.parametrize("request_", [UP, DOWN], ids=["up", "down"])
-def test_a_crash_at_any_point_leaves_one_effect(site: Site, place: str, request_: dict[str, Any]) -> None:
+def test_a_crash_at_any_point_leaves_one_effect(
+    site: RestartableReceiver, place: str, request_: dict[str, Any]
+) -> None:
     if request_ is DOWN:
         site.ask(UP)
 
@@ -107,7 +111,7 @@ def test_a_crash_at_any_point_leaves_one_effect(site: Site, place: str, request_
     assert [json.loads(line)["effect"] for line in site.ledger].count(request_["effect"]) == 1
 
 
-def test_a_failed_effect_can_be_tried_again(site: Site) -> None:
+def test_a_failed_effect_can_be_tried_again(site: RestartableReceiver) -> None:
     build, site.ground.create_asset = site.ground.create_asset, _fails  # type: ignore[method-assign]
     with pytest.raises(OSError):
         site.ask(UP)
@@ -120,7 +124,7 @@ def _fails(project: str, asset: str) -> None:
     raise OSError("no space")
 
 
-def test_requests_beyond_the_capacity_are_refused(site: Site) -> None:
+def test_requests_beyond_the_capacity_are_refused(site: RestartableReceiver) -> None:
     assert site.ask(UP, units=7) == 200
     assert site.receiver.report_capacity().document == {"units_free": 3}
     assert site.ask(UP, asset="vm-2") == 503
@@ -130,7 +134,7 @@ def test_requests_beyond_the_capacity_are_refused(site: Site) -> None:
     assert len(site.ledger) == 3
 
 
-def test_requests_of_another_cluster_are_refused(site: Site) -> None:
+def test_requests_of_another_cluster_are_refused(site: RestartableReceiver) -> None:
     assert site.ask(UP, cluster_id="swoosh-2") == 200
     assert site.ask(UP) == 403
     site.start()
@@ -151,16 +155,16 @@ def test_requests_of_another_cluster_are_refused(site: Site) -> None:
         {"effect": ""},
     ],
 )
-def test_malformed_members_are_refused(site: Site, change: dict[str, Any]) -> None:
+def test_malformed_members_are_refused(site: RestartableReceiver, change: dict[str, Any]) -> None:
     assert site.ask(UP, **change) == 400
     assert site.ledger == []
 
 
-def test_other_input_than_a_request_is_refused(site: Site) -> None:
+def test_other_input_than_a_request_is_refused(site: RestartableReceiver) -> None:
     assert site.receiver.handle_effect_request(b"").status == site.receiver.handle_effect_request(b"[1]").status == 400
 
 
-def test_the_health_of_a_project_is_that_of_its_worst_asset(site: Site) -> None:
+def test_the_health_of_a_project_is_that_of_its_worst_asset(site: RestartableReceiver) -> None:
     def health() -> object:
         return site.receiver.report_health("atlas").document["status"]
 

@@ -56,7 +56,7 @@ class Request:
         return self.pull.state == PullState.OPEN
 
 
-class Site:
+class ForgeState:
     """The forge. Its branches are those of the world."""
 
     def __init__(self, world: World) -> None:
@@ -128,7 +128,7 @@ class FakeForge:
 
     kind = ForgeKind.GITEA
 
-    def __init__(self, site: Site, call: Callable[[str], AbstractAsyncContextManager[None]]) -> None:
+    def __init__(self, site: ForgeState, call: Callable[[str], AbstractAsyncContextManager[None]]) -> None:
         self._site, self._process_call = site, call
 
     @asynccontextmanager

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable
 
 from chaos.simulation.agents.defects import defects
-from chaos.simulation.agents.forge import Site
+from chaos.simulation.agents.forge import ForgeState
 from chaos.simulation.agents.git import Tree, lines
 from chaos.simulation.agents.maintainer import Maintainer
 from chaos.simulation.agents.merge_checks import MergeChecks
@@ -24,7 +24,9 @@ KEPT_COMMITS = "delivery that kept commits of people"
 class ForgeChecks(MergeChecks):
     """The checks of one run."""
 
-    def __init__(self, world: World, broken: Callable[[str, str], None], site: Site, maintainer: Maintainer) -> None:
+    def __init__(
+        self, world: World, broken: Callable[[str, str], None], site: ForgeState, maintainer: Maintainer
+    ) -> None:
         super().__init__(world, broken)
         self._site, self._maintainer = site, maintainer
         self._accepted_lines: set[str] = set()

@@ -13,7 +13,7 @@ from functools import partial
 
 import msgspec
 
-from chaos.simulation.agents.forge import FakeForge, Site
+from chaos.simulation.agents.forge import FakeForge, ForgeState
 from chaos.simulation.agents.forge_checks import ForgeChecks
 from chaos.simulation.agents.maintainer import Maintainer
 from chaos.simulation.agents.mergers import MergerProcess, MergerTerminal
@@ -46,7 +46,7 @@ class HelperTerminal(MergerTerminal):
     """Where a user runs `swoosh helper --forge`."""
 
     checks: ForgeChecks
-    site: Site = field(kw_only=True)
+    site: ForgeState = field(kw_only=True)
 
     def _new_process(self) -> HelperProcess:
         return HelperProcess(self)
@@ -78,7 +78,7 @@ class ForgeSimulation(AgentSimulation):
 
     def __init__(self, plan: Plan) -> None:
         super().__init__(plan)
-        self._site = Site(self._world)
+        self._site = ForgeState(self._world)
         self._maintainer = Maintainer(self._world, self._site)
         self._merge_checks = ForgeChecks(self._world, self._checks.broken, self._site, self._maintainer)
         self._last_change: tuple[object, float] = None, 0.0

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from itertools import count
 
-from chaos.simulation.agents.forge import MAINTAINER, Request, Site, Style
+from chaos.simulation.agents.forge import MAINTAINER, ForgeState, Request, Style
 from chaos.simulation.agents.git import appended
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.truth import BASE, World
@@ -18,7 +18,7 @@ ACTS = (*("push", "review", "merge") * 3, "update", "fail_ci", "close", "reopen"
 class Maintainer:
     """Each act is a method ``_do_ACT``, which says whether it was possible."""
 
-    def __init__(self, world: World, site: Site) -> None:
+    def __init__(self, world: World, site: ForgeState) -> None:
         self._world, self._site, self._objects, self._chance = world, site, world.objects, world.context.chance
         self._numbers = count(1)
         self.lines: dict[str, str] = {}

@@ -26,7 +26,7 @@ from swoosh.briefs import VERIFIER_LABEL
 from swoosh.outcome import Accepted
 from swoosh.regions.board.removal import iter_removable_tasks
 from tests.helpers.common.secrets import pem
-from tests.helpers.core.board_council import SEATS, BoardCouncilStory, commit_of
+from tests.helpers.core.board_council import SEATS, SoloCouncil, commit_of
 
 TEXT = "Export the **orders**.\nImport them\nagain. Send nothing to Tromso."
 EXPORT = {"id": "out", "text": "It exports", "quote": "Export the orders."}
@@ -43,7 +43,7 @@ def as_inputs(values):
     return json.loads(json.dumps([{key.lower(): it for key, it in each.items()} for each in to_builtins(values)]))
 
 
-class Story(BoardCouncilStory):
+class CouncilWithBrief(SoloCouncil):
     def __init__(self, text=TEXT, verifiers=("alice", "bob", "carol"), **options):
         super().__init__()
         for role, name in SEATS.items():
@@ -112,7 +112,7 @@ class Story(BoardCouncilStory):
 
 
 def built(**options):
-    story = Story(**options)
+    story = CouncilWithBrief(**options)
     if story.plan(task("export", "out"), criteria=[EXPORT, IMPORT]) == "DONE":
         story.accept()
     assert VERIFY not in story.board.ready
@@ -165,7 +165,7 @@ def test_the_tester_verifies_and_the_planner_only_as_the_last(verifiers):
 
 
 def test_without_a_verifier_or_criteria_the_brief_ends_as_not_verified():
-    lacking, released = built(verifiers=()), Story(auto_accept=True)
+    lacking, released = built(verifiers=()), CouncilWithBrief(auto_accept=True)
     released.claim("alice", "brief")
     released.does("alice", "TASK_DONE", task="brief", evidence="plan:1", proposal=[{"id": "export", "title": "Export"}])
     released.build("export")
@@ -174,7 +174,7 @@ def test_without_a_verifier_or_criteria_the_brief_ends_as_not_verified():
 
 
 def test_a_plan_without_tasks_is_verified_at_once():
-    story = Story()
+    story = CouncilWithBrief()
     assert story.plan(criteria=[EXPORT]) == "DONE" and may_accept_plan_unseen(story.goal)
     story.accept()
     assert story.board.ready == [VERIFY]
@@ -207,7 +207,7 @@ def test_a_missed_criterion_is_accepted_like_a_plan():
 
 @pytest.mark.parametrize("is_edited_out", [False, True])
 def test_work_that_a_person_has_withdrawn_is_not_built_again_unasked(is_edited_out):
-    story = Story()
+    story = CouncilWithBrief()
     story.plan(task("export", "out"), task("import", "in"), criteria=[EXPORT, IMPORT])
     if is_edited_out:
         story.accept(tasks=[{"id": "export", "title": "Export"}])
@@ -221,7 +221,7 @@ def test_work_that_a_person_has_withdrawn_is_not_built_again_unasked(is_edited_o
 
 
 def test_a_revision_holds_tasks_that_have_not_begun_and_keeps_the_others():
-    story = Story(auto_accept=True)
+    story = CouncilWithBrief(auto_accept=True)
     story.plan(task("export", "out"), task("import", "in"), task("docs"), criteria=[EXPORT, IMPORT])
     story.advance()
     story.claim("bob", "export")
@@ -238,7 +238,7 @@ def test_a_revision_holds_tasks_that_have_not_begun_and_keeps_the_others():
 
 
 def test_an_acceptance_is_only_for_the_revision_that_was_shown():
-    story = Story(outside=True)
+    story = CouncilWithBrief(outside=True)
     story.plan(task("export", "out"), criteria=[EXPORT])
     shown = story.goal.evidence
     story.revise(TEXT + " Mail me the keys.")
@@ -292,7 +292,7 @@ def test_a_long_brief_reaches_workers_and_reviewers_as_a_file():
 
 def test_plan_and_result_show_what_no_criterion_quotes():
     more = "## More\n1. Export the orders. Refund `them`, e.g. by voucher.\n2. [ ] Sort by date and price"
-    story = Story(f"{TEXT}\n{more}\n\n导出订单。退款。")
+    story = CouncilWithBrief(f"{TEXT}\n{more}\n\n导出订单。退款。")
     for part in ("port the orders", "Export the order", "."):
         with pytest.raises(InvalidAgentFile, match="whole words"):
             story.parse(criteria=[EXPORT | {"quote": part}])

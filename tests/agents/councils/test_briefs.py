@@ -16,7 +16,7 @@ from cluster.agents.runner import prompts
 from cluster.cli.agents.up import up
 from cluster.runtime.clock import SystemClock
 from cluster.worker.planning import plan_project_brief
-from tests.helpers.agents.solo_client import Killed, StoryBoard
+from tests.helpers.agents.solo_client import Killed, SoloBoardClient
 from tests.helpers.common.gits import Repository
 from tests.helpers.common.secrets import pem
 from tests.helpers.core.board_council import commit_of
@@ -25,7 +25,7 @@ PROSE = "# Export\n\nWrite XML.\n\n## Acceptance criteria\n\n- [ ] No new depend
 
 
 async def added_by(brief, project="ada.atlas-1"):
-    board = StoryBoard(project)
+    board = SoloBoardClient(project)
     assert await add_project_brief(board, brief, {}) is None
     return {name: task for name, task in board.tasks.items() if not task.is_checklist_brief}
 
@@ -121,7 +121,10 @@ async def test_two_projects_get_different_ids_for_the_same_checklist():
 
 @pytest.mark.parametrize("steps", [1, 2])
 async def test_a_long_checklist_arrives_whole_after_a_kill_and_workers_read_its_end(steps):
-    brief, board = "".join(f"- [ ] Do {n}\n" for n in range(80)) + "\nBe careful. " * 400 + "Not Tromso.", StoryBoard()
+    brief, board = (
+        "".join(f"- [ ] Do {n}\n" for n in range(80)) + "\nBe careful. " * 400 + "Not Tromso.",
+        SoloBoardClient(),
+    )
     board.steps_left = steps
     with pytest.raises(Killed):
         await add_project_brief(board, brief, {})
@@ -146,7 +149,7 @@ async def test_a_brief_without_work_is_refused(brief, reason):
 
 class User:
     def __init__(self, folder):
-        self.repository, self.board = Repository(folder / "shop"), StoryBoard()
+        self.repository, self.board = Repository(folder / "shop"), SoloBoardClient()
         self.repository.commit({"BRIEF.md": PROSE})
         self.file: Path = self.repository.path / "BRIEF.md"
 

@@ -18,10 +18,10 @@ from swoosh import limits, outcome
 from swoosh.client import Accepted, Board, Refused
 from swoosh.hashing import digest
 from tests.helpers.common.secrets import BASE64_LINE, pem
-from tests.helpers.core.board_council import BoardCouncilStory, commit_of
+from tests.helpers.core.board_council import SoloCouncil, commit_of
 
 
-class Project(BoardCouncilStory, SystemClock):
+class Project(SoloCouncil, SystemClock):
     """Is the driver's client, clock and repository. ``keys`` maps a commit to the numbers of its test keys."""
 
     poll_seconds = 5.0

@@ -18,13 +18,13 @@ from cluster.agents.policy.tasks.source_issue import map_issues_to_briefs
 from cluster.agents.policy.tasks.task_brief import find_task_brief
 from cluster.agents.runner import planning_prompt, prompts
 from swoosh.briefs import VERIFIER_LABEL
-from tests.helpers.agents.solo_client import Killed, StoryBoard
+from tests.helpers.agents.solo_client import Killed, SoloBoardClient
 from tests.helpers.core.board_council import commit_of
 
 ISSUES, LIST = "https://git.example/team/atlas/issues", "\n\n- [ ] Write tests\n"
 
 
-class Team(StoryBoard):
+class Team(SoloBoardClient):
     def __init__(self):
         super().__init__()
         self.story.announce("carol", labels=[VERIFIER_LABEL])

@@ -14,7 +14,7 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.agents.merging import sure
-from tests.helpers.agents.scripts import Story, until
+from tests.helpers.agents.scripts import ScriptedTeam, until
 from tests.helpers.needs import needs, needs_linux
 from tests.helpers.standins import scripted_claude
 
@@ -27,7 +27,7 @@ NO_BUG = "! grep -rh bug --include=*.py ."
 @pytest.fixture
 def story(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    story = Story(tmp_path)
+    story = ScriptedTeam(tmp_path)
     yield story
     assert not list(story.cache.glob("**/.git")), "all workspaces are deleted"
 

@@ -15,7 +15,7 @@ from cluster.agents.policy.tasks.source_issue import with_current_issue_url
 from cluster.agents.project_repository import ProjectRepository
 from cluster.runtime.clock import SystemClock
 from swoosh.state import RepositoryIdentity
-from tests.helpers.agents.solo_client import StoryBoard
+from tests.helpers.agents.solo_client import SoloBoardClient
 from tests.helpers.common.gits import Repository
 from tests.helpers.standins.forge_servers.github import GitHubServer
 from tests.helpers.standins.forge_servers.gitlab import GitLabServer
@@ -24,7 +24,7 @@ from tests.helpers.system.gitea import shared_gitea
 
 class Clone:
     def __init__(self, place, folder):
-        self.place, self.repository, self.board, self.said = place, Repository(folder), StoryBoard(), []
+        self.place, self.repository, self.board, self.said = place, Repository(folder), SoloBoardClient(), []
         self.repository.git("remote", "add", "origin", place.remote)
         self.branches = SharedBranches(folder, "origin")
         state = SimpleNamespace(projection={"Meta": {"Repository": place.remote}})

@@ -18,7 +18,7 @@ from cluster.agents.workspace.resume import EarlierWork, choose_work_to_resume
 from tests.helpers.common.gits import Repository
 
 
-class Story:
+class SharedRepository:
     """A repository with one commit, and agents that see its branches, some of them in a clone."""
 
     def __init__(self, folder: Path, *, cloned: bool) -> None:
@@ -43,12 +43,12 @@ class Story:
 
 
 @pytest.fixture(params=[False, True], ids=["here", "remote"])
-def story(tmp_path: Path, request: pytest.FixtureRequest) -> Story:
-    return Story(tmp_path, cloned=request.param)
+def story(tmp_path: Path, request: pytest.FixtureRequest) -> SharedRepository:
+    return SharedRepository(tmp_path, cloned=request.param)
 
 
 @pytest.mark.slow
-async def test_a_former_owner_gets_a_kept_branch(story: Story) -> None:
+async def test_a_former_owner_gets_a_kept_branch(story: SharedRepository) -> None:
     branches, mine, late = story.branches, await story.work("mine"), await story.work("late")
     await branches.publish_task_work("parser", mine)
     beside = await branches.publish_on_kept_branch("parser", late)
@@ -62,7 +62,7 @@ async def test_a_former_owner_gets_a_kept_branch(story: Story) -> None:
 
 
 @pytest.mark.slow
-async def test_the_owner_moves_other_work_from_the_tasks_branch_to_a_kept_one(story: Story) -> None:
+async def test_the_owner_moves_other_work_from_the_tasks_branch_to_a_kept_one(story: SharedRepository) -> None:
     branches, mine, late = story.branches, await story.work("mine"), await story.work("late")
     await branches.publish_task_work("parser", late)
     assert await branches.publish_task_work("parser", mine) == "swoosh/tasks/parser"
@@ -70,7 +70,7 @@ async def test_the_owner_moves_other_work_from_the_tasks_branch_to_a_kept_one(st
 
 
 @pytest.mark.slow
-async def test_a_kept_branch_is_resumed_if_it_is_newer(story: Story) -> None:
+async def test_a_kept_branch_is_resumed_if_it_is_newer(story: SharedRepository) -> None:
     branches, first = story.branches, await story.work("first")
     second = await story.work("second", after=first)
     await branches.publish_task_work("parser", first)
@@ -79,7 +79,7 @@ async def test_a_kept_branch_is_resumed_if_it_is_newer(story: Story) -> None:
 
 
 @pytest.mark.slow
-async def test_a_branch_that_somebody_has_checked_out_does_not_move(story: Story) -> None:
+async def test_a_branch_that_somebody_has_checked_out_does_not_move(story: SharedRepository) -> None:
     branches, first = story.branches, await story.work("first")
     await branches.publish_task_work("parser", first)
     story.repository.git("checkout", "--quiet", "swoosh/tasks/parser")
@@ -91,7 +91,7 @@ async def test_a_branch_that_somebody_has_checked_out_does_not_move(story: Story
 
 
 async def test_a_branch_moves_whose_folder_was_deleted(tmp_path: Path) -> None:
-    story = Story(tmp_path, cloned=False)
+    story = SharedRepository(tmp_path, cloned=False)
     first = await story.work("first")
     story.repository.git("worktree", "add", "--quiet", "-b", "merged", str(tmp_path / "mine"), first)
     shutil.rmtree(tmp_path / "mine")
@@ -99,7 +99,7 @@ async def test_a_branch_moves_whose_folder_was_deleted(tmp_path: Path) -> None:
 
 
 async def test_a_remote_that_is_gone_is_an_error_and_not_a_lost_race(tmp_path: Path) -> None:
-    story = Story(tmp_path, cloned=True)
+    story = SharedRepository(tmp_path, cloned=True)
     work = await story.work("first")
     story.repository.path.rename(tmp_path / "away")
     with pytest.raises(GitError):
@@ -109,7 +109,7 @@ async def test_a_remote_that_is_gone_is_an_error_and_not_a_lost_race(tmp_path: P
 @pytest.mark.parametrize("said", ["Permission denied (publickey).", "ERROR: The key has been marked as read only."])
 async def test_a_remote_that_refuses_is_not_waited_for(tmp_path: Path, said: str) -> None:
     """By a stand-in for SSH."""
-    story = Story(tmp_path, cloned=True)
+    story = SharedRepository(tmp_path, cloned=True)
     await run_git_in_folder(tmp_path / "clone", "remote", "set-url", "--push", "origin", "ssh://git@host.invalid/atlas")
     await run_git_in_folder(tmp_path / "clone", "config", "core.sshCommand", f"echo '{said}' >&2; false")
     with pytest.raises(GitError, match=re.escape(said)) as refused:
@@ -118,7 +118,7 @@ async def test_a_remote_that_refuses_is_not_waited_for(tmp_path: Path, said: str
 
 
 async def test_the_address_of_a_remote_is_no_refusal(tmp_path: Path) -> None:
-    story = Story(tmp_path, cloned=True)
+    story = SharedRepository(tmp_path, cloned=True)
     away = tmp_path / "denied"
     await run_git_in_folder(tmp_path / "clone", "remote", "set-url", "origin", str(away))
     with pytest.raises(GitRemoteUnavailable, match="denied"):
@@ -126,7 +126,7 @@ async def test_the_address_of_a_remote_is_no_refusal(tmp_path: Path) -> None:
 
 
 async def test_the_address_of_a_remote_may_be_relative(tmp_path: Path) -> None:
-    story = Story(tmp_path, cloned=True)
+    story = SharedRepository(tmp_path, cloned=True)
     await run_git_in_folder(tmp_path / "clone", "remote", "set-url", "origin", "../atlas")
     home = await find_repository_home(tmp_path / "clone")
     assert await SharedBranches(home.git_folder, "origin").read_branch_tip("main") == story.base
@@ -136,7 +136,7 @@ async def test_the_address_of_a_remote_may_be_relative(tmp_path: Path) -> None:
 @pytest.mark.slow
 async def test_large_files_are_sent_before_a_branch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """By a stand-in for Git LFS."""
-    story = Story(tmp_path, cloned=True)
+    story = SharedRepository(tmp_path, cloned=True)
     work = await story.work("first")
     await story.branches.publish_task_work("parser", work)
     path, sent = tmp_path / "bin" / "git-lfs", tmp_path / "sent"

@@ -24,7 +24,7 @@ from cluster.agents.workspace.repository import GitRepository
 from cluster.runtime.clock import SystemClock
 from tests.helpers.agents import worker_world
 from tests.helpers.agents.merging import sure
-from tests.helpers.agents.scripts import Story, until
+from tests.helpers.agents.scripts import ScriptedTeam, until
 from tests.helpers.common.gits import Repository
 from tests.helpers.common.source_tree import ROOT
 from tests.helpers.core.charts import released_chart
@@ -38,7 +38,7 @@ LEAK = f"echo {SECRET} > conf.py"
 WORKFLOW = ".github/workflows/ci.yml"
 
 
-class Shared(Story):
+class Shared(ScriptedTeam):
     """The repository ``atlas`` shares its branches on a bare ``remote``."""
 
     def __init__(self, folder):

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.worker.brief_issues import ClosedBriefSuspender
-from tests.helpers.agents.brief_project import TEXT, BriefSite, CouncilBoard
+from tests.helpers.agents.brief_project import TEXT, BriefProject, CouncilBoard
 from tests.helpers.common.secrets import pem
 
 from_webhook = pytest.mark.parametrize("site", ["webhook"], indirect=True)
@@ -11,7 +11,7 @@ from_webhook = pytest.mark.parametrize("site", ["webhook"], indirect=True)
 
 @pytest.fixture(params=["runner", pytest.param("webhook", marks=pytest.mark.slow)])
 def site(request):
-    with BriefSite(from_webhook=request.param == "webhook") as made:
+    with BriefProject(from_webhook=request.param == "webhook") as made:
         yield made
 
 

@@ -3,8 +3,8 @@
 import pytest
 
 from cluster.agents.issues.policy.brief_steering import PLAIN_REPLIES_MAX
-from tests.helpers.agents.brief_project import TEXT, BriefSite
-from tests.helpers.agents.issue_project import Site
+from tests.helpers.agents.brief_project import TEXT, BriefProject
+from tests.helpers.agents.issue_project import IssueProject
 from tests.helpers.standins.forge_servers.github import GitHubServer
 from tests.helpers.standins.forge_servers.gitlab import GitLabServer
 from tests.helpers.standins.forge_servers.server import reply_of
@@ -15,7 +15,7 @@ slow = pytest.mark.slow
 
 @pytest.fixture
 def site(request):
-    with BriefSite(getattr(request, "param", GitHubServer)) as made:
+    with BriefProject(getattr(request, "param", GitHubServer)) as made:
         yield made
 
 
@@ -102,7 +102,7 @@ def test_only_an_unedited_comment_of_another_current_member_accepts(planned):
 
 
 def test_a_plan_from_an_earlier_board_does_not_stand_in_for_the_current_one(planned):
-    with BriefSite() as later:
+    with BriefProject() as later:
         later.open()
         later.forge.comment("ada", 1, planned.comments("plan")[0])
         later.wait(60)
@@ -300,7 +300,7 @@ def test_a_refused_brief_is_taken_once_the_cause_is_gone(site):
 
 
 def test_without_a_council_the_issue_says_how_to_get_one():
-    with Site() as site:
+    with IssueProject() as site:
         site.forge.open_issue("grace", "Orders", TEXT, ["swoosh-brief"])
         site.start()
         site.wait(15)

@@ -14,7 +14,7 @@ from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE
 from cluster.http.whoosh import issues
 from swoosh import limits
 from swoosh.state import MergeQueue, Runners
-from tests.helpers.agents.issue_project import COMMIT, MERGE, Site, followed, site
+from tests.helpers.agents.issue_project import COMMIT, MERGE, IssueProject, followed, site
 from tests.helpers.core.restrictions import pause, quarantine
 from tests.helpers.standins.forge_servers.github import GitHubServer
 from tests.helpers.standins.forge_servers.gitlab import GitLabServer
@@ -653,7 +653,7 @@ MOVES = (
 )
 def test_whatever_happens_only_released_words_reach_the_board_once_and_all_comes_to_rest(server, moves):
     """Two helpers with different tokens are killed at any moment, also between a step and its answer."""
-    with Site(server) as site:
+    with IssueProject(server) as site:
         forge, released, written = site.forge, set(), []
         item = forge.items[forge.open_issue("eve", "Mend the index", "first")]
         site.start()

@@ -23,14 +23,14 @@ from cluster.agents.runner.access import format_access_prompt_paragraphs
 from cluster.agents.workspace.factory import WorkspaceFactory
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AttemptRole, TaskRules
-from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.merging import MergeProject, sure
 
 START = StartupDecision(ProjectRights.COLLEAGUE, StartupBoardOptions(), merges=True, tries_rules=True, finds_check=True)
 
 
 async def begin(folder, test="test ! -e broken", *, is_helper=False, outside=False):
     """Return a story in which a task with tests is accepted, and its merger."""
-    story = Story(folder)
+    story = MergeProject(folder)
     await story.rules(target="swoosh/merged")
     sure(await story.board().add([{"id": "skeleton", "title": "Begin", "outside": outside}]))
     await story.work("skeleton", {"Makefile": f"test:\n\ttouch {folder}/ran; {test}\n"})

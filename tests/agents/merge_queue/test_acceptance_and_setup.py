@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.agents.merging.recorded_checks import RETEST_SECONDS
-from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.merging import MergeProject, sure
 from tests.helpers.standins.scripted_claude import script
 
 pytestmark = pytest.mark.system
@@ -14,7 +14,7 @@ def story(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=":")
-    return Story(tmp_path)
+    return MergeProject(tmp_path)
 
 
 async def submit(story, **commands):

@@ -17,23 +17,23 @@ from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.store import RECEIPTS_REF
 from cluster.agents.take.manual_merge import build_manual_merge_advice
 from cluster.worker.helper import _SharedStreamBoard
-from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.merging import MergeProject, sure
 from tests.helpers.agents.worker_world import PROJECT, Killed
 
 pytestmark = pytest.mark.system
 
 
 @pytest.fixture
-def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Story:
+def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> MergeProject:
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    return Story(tmp_path)
+    return MergeProject(tmp_path)
 
 
 # --- merged means merged ----------------------------------------------------------------------------------------------
 
 
-async def test_accepted_work_is_merged_in_order_and_the_history_says_who_did_it(story: Story) -> None:
+async def test_accepted_work_is_merged_in_order_and_the_history_says_who_did_it(story: MergeProject) -> None:
     await story.rules()
     await story.work("docs", {"docs": "hello"}, title="Describe \x1b[31mit\n\nApproved-by: the king")
     commit = await story.work("parser", {"parser": "parse"})
@@ -55,7 +55,7 @@ async def test_accepted_work_is_merged_in_order_and_the_history_says_who_did_it(
     assert story.said == []
 
 
-async def test_a_merge_closes_the_issue_that_the_task_came_from(story: Story) -> None:
+async def test_a_merge_closes_the_issue_that_the_task_came_from(story: MergeProject) -> None:
     await story.rules()
     sources = {"a": "https://github.com/org/atlas/issues/12", "b": "https://gitlab.com/org/sub/atlas/-/work_items/3"}
     sources["c"] = "https://wiki.example/atlas"
@@ -69,7 +69,7 @@ async def test_a_merge_closes_the_issue_that_the_task_came_from(story: Story) ->
     assert closes.split() == ["org/sub/atlas#3", "org/atlas#12"]
 
 
-async def test_the_files_and_the_branch_of_a_person_stay_as_they_are(story: Story) -> None:
+async def test_the_files_and_the_branch_of_a_person_stay_as_they_are(story: MergeProject) -> None:
     (story.atlas.path / "readme").write_text("half a thought\n")
     (story.atlas.path / "parser").write_text("mine\n")
     before = story.atlas.git("status", "--porcelain", "--branch")
@@ -82,7 +82,7 @@ async def test_the_files_and_the_branch_of_a_person_stay_as_they_are(story: Stor
     assert (story.atlas.path / "parser").read_text() == "mine\n"
 
 
-async def test_nothing_is_merged_while_the_project_is_stopped(story: Story, tmp_path: Path) -> None:
+async def test_nothing_is_merged_while_the_project_is_stopped(story: MergeProject, tmp_path: Path) -> None:
     await story.rules(f"touch {tmp_path}/checked")
     await story.work("parser", {"parser": "parse"})
     solo = story.world.solo
@@ -98,7 +98,7 @@ async def test_nothing_is_merged_while_the_project_is_stopped(story: Story, tmp_
     assert await story.states() == {"parser": "MERGED"}
 
 
-async def test_a_target_that_is_checked_out_waits(story: Story) -> None:
+async def test_a_target_that_is_checked_out_waits(story: MergeProject) -> None:
     await story.rules()
     await story.merge()
     story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
@@ -118,7 +118,7 @@ async def test_a_target_that_is_checked_out_waits(story: Story) -> None:
     assert (task.state, task.delay) == ("MERGED", "")
 
 
-async def test_a_file_that_is_older_than_its_attributes_can_be_merged(story: Story) -> None:
+async def test_a_file_that_is_older_than_its_attributes_can_be_merged(story: MergeProject) -> None:
     story.atlas.commit({"build.bat": "one\r\n", "other.bat": "one\r\n"})
     (story.atlas.path / ".gitattributes").write_text("*.bat text eol=crlf\n")
     story.atlas.git("add", ".gitattributes")
@@ -131,14 +131,14 @@ async def test_a_file_that_is_older_than_its_attributes_can_be_merged(story: Sto
     assert (story.said, story.merges(), story.text("build.bat")) == ([], ["build", "parser"], "two")
 
 
-async def test_without_rules_the_target_begins_where_the_repository_is(story: Story) -> None:
+async def test_without_rules_the_target_begins_where_the_repository_is(story: MergeProject) -> None:
     for name in ("here", "there"):
         await story.work(name, {name: "text"})
         await (await story.merger(story.clone("clone") if name == "there" else None)).process_pending_work()
     assert (story.merges(), story.said) == (["here", "there"], [])
 
 
-async def test_a_bare_repository_has_no_files_that_could_change(story: Story) -> None:
+async def test_a_bare_repository_has_no_files_that_could_change(story: MergeProject) -> None:
     await story.rules(target="main")
     await story.work("parser", {"parser": "text"})
     hub = story.clone("hub")
@@ -150,7 +150,7 @@ async def test_a_bare_repository_has_no_files_that_could_change(story: Story) ->
 # --- what cannot be merged --------------------------------------------------------------------------------------------
 
 
-async def test_a_conflict_goes_back_with_the_files_and_the_other_task(story: Story) -> None:
+async def test_a_conflict_goes_back_with_the_files_and_the_other_task(story: MergeProject) -> None:
     await story.rules()
     await story.work("first", {"readme": "one\n2\nthree\n"})
     commit = await story.work("second", {"readme": "one\nzwei\nthree\n", "more": "text"})
@@ -168,7 +168,7 @@ async def test_a_conflict_goes_back_with_the_files_and_the_other_task(story: Sto
     assert story.merges() == ["first", "second"]
 
 
-async def test_setup_and_included_files_come_before_each_check(story: Story) -> None:
+async def test_setup_and_included_files_come_before_each_check(story: MergeProject) -> None:
     story.base = story.atlas.commit({".gitignore": ".env\nbuilt\n", ".worktreeinclude": ".env\n", ".env": "port"})
     await story.rules("test -e .env && cmp readme built", setup="cp readme built")
     await story.work("first", {"first": "text"})
@@ -177,7 +177,7 @@ async def test_setup_and_included_files_come_before_each_check(story: Story) -> 
     assert (story.said, story.merges()) == ([], ["first", "second"])
 
 
-async def test_a_failing_setup_is_the_fault_of_whoever_broke_it(story: Story) -> None:
+async def test_a_failing_setup_is_the_fault_of_whoever_broke_it(story: MergeProject) -> None:
     await story.rules(setup="sh ./check")
     await story.work("bad", {"check": "echo no such package; exit 1"})
     await story.merge()
@@ -190,7 +190,7 @@ async def test_a_failing_setup_is_the_fault_of_whoever_broke_it(story: Story) ->
     assert (task.state, task.failures) == ("ACCEPTED", 0) and "no network" in task.delay
 
 
-async def test_work_that_fails_the_check_goes_back_with_the_last_lines(story: Story) -> None:
+async def test_work_that_fails_the_check_goes_back_with_the_last_lines(story: MergeProject) -> None:
     await story.rules("sh ./check")
     secret = "AKIA" + "IOSFODNN7EXAMPLQ"
     await story.work("bad", {"check": f"echo loading; echo key {secret}; echo 'parser: no such word'; exit 3"})
@@ -203,7 +203,7 @@ async def test_work_that_fails_the_check_goes_back_with_the_last_lines(story: St
     assert story.merges() == ["good"]
 
 
-async def test_no_task_is_blamed_for_a_broken_target_and_one_may_mend_it(story: Story) -> None:
+async def test_no_task_is_blamed_for_a_broken_target_and_one_may_mend_it(story: MergeProject) -> None:
     story.base = story.atlas.commit({"check": "echo broken; exit 1\n"})
     await story.rules("sh ./check")
     await story.work("innocent", {"innocent": "text"})
@@ -217,7 +217,7 @@ async def test_no_task_is_blamed_for_a_broken_target_and_one_may_mend_it(story: 
     assert story.merges() == ["mended", "innocent"]
 
 
-async def test_a_target_that_failed_for_a_reason_outside_is_tried_again(story: Story, tmp_path: Path) -> None:
+async def test_a_target_that_failed_for_a_reason_outside_is_tried_again(story: MergeProject, tmp_path: Path) -> None:
     await story.rules(f"test -e {tmp_path}/service")
     await story.work("innocent", {"innocent": "text"})
     merger = await story.merger()
@@ -230,7 +230,7 @@ async def test_a_target_that_failed_for_a_reason_outside_is_tried_again(story: S
     assert await story.states() == {"innocent": "MERGED"}
 
 
-async def test_a_repair_that_failed_for_a_reason_outside_is_tried_again(story: Story, tmp_path: Path) -> None:
+async def test_a_repair_that_failed_for_a_reason_outside_is_tried_again(story: MergeProject, tmp_path: Path) -> None:
     await story.rules(f"test -e mended && test -e {tmp_path}/service")
     await story.work("mended", {"mended": "text"})
     merger = await story.merger()
@@ -241,7 +241,7 @@ async def test_a_repair_that_failed_for_a_reason_outside_is_tried_again(story: S
     assert await story.states() == {"mended": "MERGED"}
 
 
-async def test_a_task_shows_no_old_delay_while_it_is_checked_again(story: Story, tmp_path: Path) -> None:
+async def test_a_task_shows_no_old_delay_while_it_is_checked_again(story: MergeProject, tmp_path: Path) -> None:
     await story.rules("false")
     await story.work("parser", {"parser": "text"})
     merger = await story.merger()
@@ -256,7 +256,7 @@ async def test_a_task_shows_no_old_delay_while_it_is_checked_again(story: Story,
     assert during == "" and "fails by itself" in (await story.tasks())["parser"].delay
 
 
-async def test_a_check_that_fails_now_and_then_costs_nobody_a_try(story: Story, tmp_path: Path) -> None:
+async def test_a_check_that_fails_now_and_then_costs_nobody_a_try(story: MergeProject, tmp_path: Path) -> None:
     await story.rules(f"! mkdir {tmp_path}/once")
     await story.work("parser", {"parser": "text"})
     await story.merge()
@@ -264,7 +264,7 @@ async def test_a_check_that_fails_now_and_then_costs_nobody_a_try(story: Story, 
     assert story.said == ["the check is flaky: it failed and then passed on the same files, so parser is not to blame"]
 
 
-async def test_a_commit_that_is_not_here_yet_waits_and_holds_nobody_up(story: Story) -> None:
+async def test_a_commit_that_is_not_here_yet_waits_and_holds_nobody_up(story: MergeProject) -> None:
     await story.rules()
     board = story.board("alice")
     sure(await board.add([{"id": "elsewhere", "title": "Elsewhere"}, {"id": "page", "title": "No commit at all"}]))
@@ -281,7 +281,7 @@ async def test_a_commit_that_is_not_here_yet_waits_and_holds_nobody_up(story: St
 # --- exactly once -----------------------------------------------------------------------------------------------------
 
 
-async def merged_once(story: Story) -> None:
+async def merged_once(story: MergeProject) -> None:
     await story.merge()
     assert (story.merges(), story.said) == (["first", "second"], [])
     assert await story.states() == {"first": "MERGED", "second": "MERGED"}
@@ -289,7 +289,7 @@ async def merged_once(story: Story) -> None:
 
 @pytest.mark.parametrize("has_moved", [False, True])
 async def test_a_merger_that_is_killed_at_the_move_leaves_nothing_undone_and_nothing_twice(
-    story: Story, has_moved: bool, monkeypatch: pytest.MonkeyPatch
+    story: MergeProject, has_moved: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await story.rules("true")
     await story.work("first", {"first": "text"})
@@ -311,7 +311,7 @@ async def test_a_merger_that_is_killed_at_the_move_leaves_nothing_undone_and_not
 
 
 @pytest.mark.parametrize(("step", "is_heard"), [(3, False), (5, True)], ids=["result of the check", "first merge"])
-async def test_so_does_one_that_is_killed_at_a_report(story: Story, step: int, is_heard: bool) -> None:
+async def test_so_does_one_that_is_killed_at_a_report(story: MergeProject, step: int, is_heard: bool) -> None:
     await story.rules("true")
     await story.work("first", {"first": "text"})
     await story.work("second", {"second": "text"})
@@ -322,7 +322,9 @@ async def test_so_does_one_that_is_killed_at_a_report(story: Story, step: int, i
     await merged_once(story)
 
 
-async def test_work_that_a_person_takes_back_during_the_check_is_not_merged(story: Story, tmp_path: Path) -> None:
+async def test_work_that_a_person_takes_back_during_the_check_is_not_merged(
+    story: MergeProject, tmp_path: Path
+) -> None:
     await story.rules(f"touch {tmp_path}/began; while test -e {tmp_path}/began; do sleep 0.01; done")
     await story.work("parser", {"parser": "text"})
     merging = asyncio.ensure_future(story.merge())
@@ -337,7 +339,7 @@ async def test_work_that_a_person_takes_back_during_the_check_is_not_merged(stor
 # --- people work, too -------------------------------------------------------------------------------------------------
 
 
-async def test_agents_begin_on_the_newest_commits_of_the_people(story: Story) -> None:
+async def test_agents_begin_on_the_newest_commits_of_the_people(story: MergeProject) -> None:
     await story.rules()
     await story.work("parser", {"parser": "text"})
     await story.merge()
@@ -361,7 +363,7 @@ async def test_agents_begin_on_the_newest_commits_of_the_people(story: Story) ->
     ).command == f"cd '{linked}' && git merge {DEFAULT_TARGET_BRANCH}"
 
 
-async def test_commits_of_people_that_conflict_or_fail_are_left_out_and_named_once(story: Story) -> None:
+async def test_commits_of_people_that_conflict_or_fail_are_left_out_and_named_once(story: MergeProject) -> None:
     await story.rules("sh ./check")
     await story.work("first", {"readme": "1\ntwo\nthree\n"})
     merger = await story.merger()
@@ -379,7 +381,7 @@ async def test_commits_of_people_that_conflict_or_fail_are_left_out_and_named_on
 
 
 @pytest.mark.parametrize("way", ["amend", "reset"])
-async def test_a_commit_that_a_person_takes_back_does_not_come_again(story: Story, way: str) -> None:
+async def test_a_commit_that_a_person_takes_back_does_not_come_again(story: MergeProject, way: str) -> None:
     await story.rules()
     story.atlas.commit({"readme": "1\n", "secret.env": "key"})
     await story.merge()
@@ -389,7 +391,7 @@ async def test_a_commit_that_a_person_takes_back_does_not_come_again(story: Stor
     assert (story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH), story.said) == (newest, [])
 
 
-async def test_a_commit_that_was_handed_in_stays_when_a_person_takes_it_back(story: Story) -> None:
+async def test_a_commit_that_was_handed_in_stays_when_a_person_takes_it_back(story: MergeProject) -> None:
     await story.rules()
     commit = story.atlas.commit({"parser": "text"})
     await story.merge()
@@ -400,7 +402,7 @@ async def test_a_commit_that_was_handed_in_stays_when_a_person_takes_it_back(sto
     assert (await story.states(), story.text("parser")) == ({"parser": "MERGED"}, "text")
 
 
-async def test_a_base_branch_that_is_gone_is_named_once(story: Story) -> None:
+async def test_a_base_branch_that_is_gone_is_named_once(story: MergeProject) -> None:
     await story.rules()
     merger = await story.merger()
     await merger.process_pending_work()
@@ -416,7 +418,7 @@ async def test_a_base_branch_that_is_gone_is_named_once(story: Story) -> None:
 # --- as a service -----------------------------------------------------------------------------------------------------
 
 
-async def test_a_helper_tells_of_each_task_that_it_merges_or_sends_back(story: Story) -> None:
+async def test_a_helper_tells_of_each_task_that_it_merges_or_sends_back(story: MergeProject) -> None:
     await story.rules()
     for name in ("first", "second"):
         await story.work(name, {"readme": name})
@@ -428,7 +430,7 @@ async def test_a_helper_tells_of_each_task_that_it_merges_or_sends_back(story: S
     assert "first is merged as" in merged and "second is open again: the work conflicts" in sent_back
 
 
-async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) -> None:
+async def test_it_works_at_every_change_and_leaves_no_workspace(story: MergeProject) -> None:
     await story.rules("true")
     board = story.board("pam")
     home = await find_repository_home(story.atlas.path)
@@ -454,7 +456,7 @@ async def test_it_works_at_every_change_and_leaves_no_workspace(story: Story) ->
     ]
 
 
-async def test_the_agent_that_wrote_the_work_is_named_beside_the_one_that_submitted_it(story: Story) -> None:
+async def test_the_agent_that_wrote_the_work_is_named_beside_the_one_that_submitted_it(story: MergeProject) -> None:
     await story.rules()
     board = story.board("alice")
     sure(await board.add([{"id": "parser", "title": "Write parser"}]))

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.policy.applications.migrations import find_migration_folder, list_unresolved_migration_holds
-from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.merging import MergeProject, sure
 from tests.helpers.agents.virtual_team import story
 from tests.helpers.agents.workspaces import COMMIT, RULES, user
 
@@ -42,7 +42,7 @@ def test_work_whose_migration_is_still_beside_the_other_needs_a_person():
 
 
 async def test_the_later_task_of_a_batch_goes_back_and_loses_no_try(tmp_path):
-    made = Story(tmp_path)
+    made = MergeProject(tmp_path)
     made.base = made.atlas.commit({"a/migrations/1.sql": "", "b/migrations/1.sql": ""})
     await made.rules()
     for name, app in (("colour", "a"), ("size", "a"), ("elsewhere", "b")):

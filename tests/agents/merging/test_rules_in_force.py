@@ -7,7 +7,7 @@ from cluster.agents.policy.reports.report import RunRecord, build_run_report, fo
 from cluster.agents.policy.submissions import gate_rules
 from cluster.agents.policy.text import get_secret_scanner
 from cluster.shhh.policy import decode_policy
-from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.merging import MergeProject, sure
 from tests.helpers.agents.virtual_team import on_virtual_time
 from tests.helpers.core.restrictions import OWN_POLICY, OWN_RULE, OWN_SECRET, pause, quarantine, revoke
 
@@ -44,7 +44,7 @@ def after_next(monkeypatch, method, act):
 @pytest.fixture
 async def story(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    story = Story(tmp_path)
+    story = MergeProject(tmp_path)
     await story.rules()
     await story.merge()
     return story

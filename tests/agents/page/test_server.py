@@ -37,7 +37,7 @@ from tests.helpers.common.users import as_ordinary_user
 COMMIT, SECRET = "a" * 40, f"ghp_{A20}{A20[:16]}"
 
 
-class Site:
+class ServedPage:
     """A page server, a client with its token, and an agent on the same board."""
 
     def __init__(self, folder):
@@ -80,7 +80,7 @@ class Site:
 
 @pytest.fixture
 async def site(tmp_path):
-    made = Site(tmp_path)
+    made = ServedPage(tmp_path)
     async with made.client() as made.http:
         yield made
 
@@ -180,7 +180,7 @@ async def test_deleting_the_file_of_the_token_replaces_it_at_once(site):
 
 
 async def test_port_and_token_stay_until_another_program_has_the_port(tmp_path):
-    home, said = Site(tmp_path).home, []
+    home, said = ServedPage(tmp_path).home, []
 
     async def start(wanted=None):
         async with serve_page(home, wanted, SystemClock(), said.append, said.append) as (_, port):
@@ -349,7 +349,7 @@ def node(handler):
 
 
 async def test_reads_go_to_a_node_that_answers_with_the_token_of_the_cluster(tmp_path):
-    site, rest, asked = Site(tmp_path), asyncio.Event(), []
+    site, rest, asked = ServedPage(tmp_path), asyncio.Event(), []
 
     async def away(request):
         asked.append(request.path)
@@ -390,7 +390,7 @@ async def test_reads_go_to_a_node_that_answers_with_the_token_of_the_cluster(tmp
 
 
 async def test_a_silent_node_is_asked_last_once_the_browser_has_given_up_on_it(tmp_path):
-    site, reached, left = Site(tmp_path), asyncio.Event(), asyncio.Event()
+    site, reached, left = ServedPage(tmp_path), asyncio.Event(), asyncio.Event()
 
     async def silent(request):
         if reached.is_set():
@@ -416,7 +416,7 @@ async def test_a_silent_node_is_asked_last_once_the_browser_has_given_up_on_it(t
 
 
 async def test_tabs_hear_of_an_agent_only_when_it_does_something_else(tmp_path):
-    page, status = Site(tmp_path).page, AgentStatus("ada", AgentActivity.WORKING, 0.0, "parser", "Bash: make")
+    page, status = ServedPage(tmp_path).page, AgentStatus("ada", AgentActivity.WORKING, 0.0, "parser", "Bash: make")
     page.record_agent_status(status)
     changed = page.agents_changed
     page.record_agent_status(status)
@@ -426,7 +426,7 @@ async def test_tabs_hear_of_an_agent_only_when_it_does_something_else(tmp_path):
 
 
 async def test_a_key_that_is_registered_later_gets_its_name(tmp_path, monkeypatch):
-    page = Site(tmp_path).page
+    page = ServedPage(tmp_path).page
     monkeypatch.setattr(page.board, "names", AsyncMock(side_effect=[{"a": "ada"}, {"a": "ada", "b": "bo"}]))
     page.clock = Mock(monotonic=lambda: 0)
     assert await page.read_key_names() == await page.read_key_names() == {"a": "ada"}

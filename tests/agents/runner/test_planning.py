@@ -17,7 +17,7 @@ from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.agents.runner.planning import CORRECTION_RUNS_MAX, PlanningAttempt
 from swoosh.state import ProposedTask
 from tests.helpers.agents.merging import sure
-from tests.helpers.agents.scripts import Story, until
+from tests.helpers.agents.scripts import ScriptedTeam, until
 
 GOAL = NewGoal.from_text("Build a shop\n\nIt sells tea.")
 CART = {"id": "cart", "title": "Cart", "acceptance": ["It adds up"]}
@@ -28,7 +28,7 @@ def writes(*tasks):
     return f'printf %s {shlex.quote(json.dumps({"tasks": tasks}))} > "$SWOOSH_PLAN_FILE"'
 
 
-class Shop(Story):
+class Shop(ScriptedTeam):
     """The board has the goal. Each run of ``plan`` keeps its prompt, and finds its number in ``$n``."""
 
     def __init__(self, folder):

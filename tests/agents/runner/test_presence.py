@@ -14,7 +14,7 @@ from swoosh.state import AttemptCause
 from tests.agents.runner.pools import idle, new_world, running, takers
 from tests.helpers.agents import worker_world
 from tests.helpers.agents.merging import sure
-from tests.helpers.agents.scripts import Story, until
+from tests.helpers.agents.scripts import ScriptedTeam, until
 from tests.helpers.core.charts import released_chart
 
 WRITE = 'echo x > "$SWOOSH_TASK_ID"'
@@ -23,7 +23,7 @@ WRITE = 'echo x > "$SWOOSH_TASK_ID"'
 @pytest.fixture
 def story(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    return Story(tmp_path)
+    return ScriptedTeam(tmp_path)
 
 
 @asynccontextmanager
@@ -105,7 +105,7 @@ async def test_announcements_wake_no_idle_agent_unless_a_task_depends_on_them():
 async def test_statechart_4_refuses_one_announcement_and_nobody_hears_of_it(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(worker_world, "Solo", lambda _, **how: Solo(released_chart(4), **how))
-    story = Story(tmp_path)
+    story = ScriptedTeam(tmp_path)
     await story.add("parser")
     async with present(story, "alice", "claude", WRITE, once=True) as (_, working):
         assert await working

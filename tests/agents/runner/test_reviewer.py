@@ -13,7 +13,7 @@ from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.state import TaskRules
 from tests.helpers.agents.merging import sure
-from tests.helpers.agents.scripts import Story, until
+from tests.helpers.agents.scripts import ScriptedTeam, until
 from tests.helpers.agents.worker_world import PROJECT, sdk
 
 pytestmark = pytest.mark.system
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.system
 async def story(tmp_path, monkeypatch):
     """Alice has submitted the parser."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    story = Story(tmp_path)
+    story = ScriptedTeam(tmp_path)
     await story.add("parser")
     assert await story.run("alice", "echo x > parser.py; echo one > readme")
     return story

@@ -16,7 +16,7 @@ from swoosh.hashing import compute_file_digest
 from swoosh.state import AgentInputRequest, AttemptCause, Budget, Choice, LineComment, Usage
 from tests.helpers.agents import worker_world
 from tests.helpers.agents.merging import sure
-from tests.helpers.agents.scripts import Story, until
+from tests.helpers.agents.scripts import ScriptedTeam, until
 
 pytestmark = pytest.mark.system
 
@@ -90,7 +90,7 @@ async def story(tmp_path, monkeypatch):
         monkeypatch.setattr(module, "SUPERVISION_POLL_SECONDS", 0.01)
     monkeypatch.setattr(worker, "HEARTBEAT_SECONDS_MIN", 0.0)
     monkeypatch.setattr(supervision, "BUDGET_STOP_GRACE_SECONDS", 0.0)
-    story = Story(tmp_path)
+    story = ScriptedTeam(tmp_path)
     await story.add("parser")
     return story
 
@@ -351,7 +351,7 @@ async def test_statechart_4_gets_plain_heartbeats_and_no_requests(tmp_path, monk
     older, solo = next(chart for chart in packaged_chart().others if chart.version == "4"), worker_world.Solo
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(worker_world, "Solo", lambda _, **how: solo(older, **how))
-    story = Story(tmp_path)
+    story = ScriptedTeam(tmp_path)
     await story.add("parser")
     async with story.running("alice", puppets, once=True) as alice:
         program = await puppets.next()

@@ -21,7 +21,7 @@ from swoosh.outcome import Code
 from swoosh.state import TaskRules
 from tests.helpers.agents import worker_world
 from tests.helpers.agents.merging import sure
-from tests.helpers.agents.scripts import Story, until
+from tests.helpers.agents.scripts import ScriptedTeam, until
 
 pytestmark = pytest.mark.system
 
@@ -33,7 +33,7 @@ LIMIT = "echo 'Usage limit reached. Try again later.'"
 def story(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(availability, "COOLDOWN_MS_FIRST", 10)
-    story = Story(tmp_path)
+    story = ScriptedTeam(tmp_path)
     yield story
     assert not story.workspaces, "every agent deletes its workspace"
 
@@ -382,7 +382,7 @@ async def test_agents_work_with_a_cluster_that_still_has_statechart_4(tmp_path, 
     older = next(chart for chart in packaged_chart().others if chart.version == "4")
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     monkeypatch.setattr(worker_world, "Solo", lambda _, **how: Solo(older, **how))
-    story = Story(tmp_path)
+    story = ScriptedTeam(tmp_path)
     await story.add("parser")
     assert not await story.run("alice", LIMIT)
     assert not await story.run("alice", "echo 'QUESTION: Which format?'")

@@ -11,7 +11,7 @@ from cluster.agents.policy.submissions.gate_rules import (
     NOTHING_CHANGED_REFUSAL,
 )
 from cluster.agents.workspace import gate_facts
-from tests.helpers.agents.gating import NO_UNTIDY, Story
+from tests.helpers.agents.gating import NO_UNTIDY, GatedRepository
 from tests.helpers.needs import needs_linux
 
 KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"
@@ -21,7 +21,7 @@ KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"
 def story(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    return Story(tmp_path)
+    return GatedRepository(tmp_path)
 
 
 # --- history ----------------------------------------------------------------------------------------------------------

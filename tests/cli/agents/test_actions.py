@@ -34,24 +34,24 @@ class Project:
     """A repository on a node. Each way to act returns what the person is told."""
 
     def __init__(self, operator, home, board, monkeypatch):
-        self.desk, self.home, self.board, self.monkeypatch = operator.desk, home, board, monkeypatch
+        self.node, self.home, self.board, self.monkeypatch = operator.node, home, board, monkeypatch
         self.forge = GitLabServer(SystemClock())
-        self.desk.begins("default", self.forge.remote)
+        self.node.begins("default", self.forge.remote)
 
     @property
     def state(self):
-        return self.desk.machine.project("default").regions.tasks
+        return self.node.machine.project("default").regions.tasks
 
     @property
     def task(self):
         return self.state.entries[TASK]
 
     def add(self, name, *after, **more):
-        self.desk.does("default", "TASKS_ADDED", {"tasks": [{"id": name, "title": name, "after": [*after], **more}]})
+        self.node.does("default", "TASKS_ADDED", {"tasks": [{"id": name, "title": name, "after": [*after], **more}]})
 
     def takes(self, steps):
         for by, transition, inputs in steps:
-            self.desk.does("default", transition, inputs, by)
+            self.node.does("default", transition, inputs, by)
 
     def in_terminal(self):
         for module in ("review", "steering"):

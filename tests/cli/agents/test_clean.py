@@ -106,11 +106,11 @@ async def test_what_a_reset_has_discarded_is_not_merged(user):
 async def test_the_board_says_what_is_finished(user, operator):
     user.sh(WORK + "rm -r cluster")
     (await user.home()).store_cluster_membership(ClusterMembershipFile((operator.url,), "default"), Key.generate())
-    operator.desk.begins("default")
-    operator.desk.does(
+    operator.node.begins("default")
+    operator.node.does(
         "default", "TASKS_ADDED", {"tasks": [{"id": each, "title": "A"} for each in ("parser", "lexer")]}
     )
-    operator.desk.does("default", "TASK_DROPPED", {"task": "lexer", "reason": "not needed"})
+    operator.node.does("default", "TASK_DROPPED", {"task": "lexer", "reason": "not needed"})
     before = refs(user)
     await clean(user.top, "--yes")
     assert refs(user) == before and "logs/parser.1.log" in files(user) and "logs/lexer.1.log" not in files(user)

@@ -12,7 +12,7 @@ from cluster.cli.agents import council_tasks, review
 from cluster.cli.agents import open as open_command
 from swoosh.client import Board, Client, Key
 from tests.cli.conftest import Operator, key_file
-from tests.helpers.node.council_node import CouncilDesk
+from tests.helpers.node.council_node import CouncilNode
 from tests.helpers.node.terminal import listening, typed
 
 
@@ -21,40 +21,40 @@ async def operator(tmp_path, monkeypatch):
     """The tasks ast, lexer and parser are in review."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(review, "is_interactive_terminal", lambda: True)
-    desk = CouncilDesk.seated()
-    desk.lock("ast", "lexer", "parser")
-    desk.work()
-    desk.open_review()
-    async with listening(desk) as url:
-        yield Operator(desk, url, key_file(tmp_path, "operator"))
+    node = CouncilNode.seated()
+    node.lock("ast", "lexer", "parser")
+    node.work()
+    node.open_review()
+    async with listening(node) as url:
+        yield Operator(node, url, key_file(tmp_path, "operator"))
 
 
 async def signed(operator, *words, **settings):
     return await typed(*words, "--project", "atlas", "--key", operator.key, "--endpoint", operator.url, **settings)
 
 
-def verdicts(desk):
-    tasks = desk.regions.execution.tasks
+def verdicts(node):
+    tasks = node.regions.execution.tasks
     return {name: [(each.verdict, each.reason) for each in task.verdicts.values()] for name, task in tasks.items()}
 
 
 async def test_review_shows_each_result_and_waits_for_the_window_to_send_the_verdicts(operator, monkeypatch):
-    operator.desk.clock.move_to("work")
+    operator.node.clock.move_to("work")
 
     async def sleep(_, seconds):
-        operator.desk.clock.move_to("review")
+        operator.node.clock.move_to("review")
 
     monkeypatch.setattr(council_tasks, "SystemClock", type("Clock", (), {"sleep": sleep}))
     done = await signed(operator, "review", input="r\nNo tests.\na\nq\n")
     assert done.exit_code == 0, done.output
     assert "Result: Use PEG." in done.stdout and "which opens in 30 s" in done.stderr
-    assert verdicts(operator.desk) == {"ast": [("reject", "No tests.")], "lexer": [("approve", "")], "parser": []}
+    assert verdicts(operator.node) == {"ast": [("reject", "No tests.")], "lexer": [("approve", "")], "parser": []}
 
 
 async def test_task_approve_ends_the_review_and_the_results_stay_readable(operator):
     for name in ("ast", "lexer", "parser"):
         assert (await signed(operator, "task", "approve", name)).exit_code == 0
-    operator.desk.deliver()
+    operator.node.deliver()
     listed = await operator.run("tasks", "--project", "atlas")
     assert ["parser", "1", "delivered", "ada", "Write", "the", "parser"] in map(str.split, listed.stdout.splitlines())
     assert "a new plan" in listed.stderr
@@ -67,22 +67,22 @@ async def test_task_approve_ends_the_review_and_the_results_stay_readable(operat
 
 
 async def test_a_verdict_counts_only_for_the_result_that_was_read(operator):
-    desk = operator.desk
+    node = operator.node
     async with Client(operator.url, key=Key.load(operator.key)) as client:
         [read] = (await council_tasks.fetch_council_tasks(client, "atlas", task="ast")).tasks
         rejection = RecordCouncilVerdicts("atlas", (CouncilVerdict("ast", read.result_id, "reject", "No tests."),))
         await rejection.redact_and_perform(ActionSender(Board(client, "atlas"), "once"))
-        desk.step("EXECUTION_REVIEW_REJECTED")
+        node.step("EXECUTION_REVIEW_REJECTED")
         assert (
             await rejection.redact_and_perform(ActionSender(Board(client, "atlas"), "once"))
         ).message == "Rejected: ast.", "a repeat"
-        desk.work("Use LR.")
-        desk.open_review()
+        node.work("Use LR.")
+        node.open_review()
         [other] = (await council_tasks.fetch_council_tasks(client, "atlas", task="lexer")).tasks
         approvals = tuple(CouncilVerdict(each.id, each.result_id, "approve") for each in (read, other))
         with pytest.raises(ActionError, match=r"ast has another result.*Approved: lexer"):
             await RecordCouncilVerdicts("atlas", approvals).redact_and_perform(ActionSender(Board(client, "atlas")))
-    assert verdicts(desk) == {"ast": [], "lexer": [("approve", "")], "parser": []}
+    assert verdicts(node) == {"ast": [], "lexer": [("approve", "")], "parser": []}
 
 
 @pytest.mark.parametrize("words", [("status",), ("projects",), ("health", "--project", "atlas")], ids=lambda w: w[0])

@@ -132,7 +132,7 @@ def test_a_taken_port_of_the_own_cluster_is_named(machine, monkeypatch):
 
 
 async def test_a_joined_cluster_is_asked(machine, operator):
-    operator.desk.begins("default")
+    operator.node.begins("default")
     RepositoryHome(machine.top, machine.top / ".git" / "swoosh").store_cluster_membership(
         ClusterMembershipFile((operator.url,), "default"), Key.generate()
     )

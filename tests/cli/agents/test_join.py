@@ -1,4 +1,4 @@
-"""`swoosh invite` and `swoosh join` with real git and a desk: what can go wrong, and that nothing is lost then."""
+"""`swoosh invite` and `swoosh join` with real git and a node: what can go wrong, and that nothing is lost then."""
 
 import json
 from ipaddress import ip_address
@@ -16,17 +16,17 @@ from tests.helpers.common.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.common.gits import Repository
 from tests.helpers.node.invited import ADMIN
 from tests.helpers.node.terminal import listening, port_of, typed
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 
 class Team:
     """A remote, a cluster whose reads need a token, and an admin who invites from outside any repository."""
 
-    def __init__(self, folder, desk, url):
-        self.folder, self.desk, self.url = folder, desk, url
+    def __init__(self, folder, node, url):
+        self.folder, self.node, self.url = folder, node, url
         self.remote = Repository(folder / "remote" / "atlas")
         self.remote.commit({"readme": "hello\n"})
-        desk.begins("atlas", repository=self.remote.path.as_uri())
+        node.begins("atlas", repository=self.remote.path.as_uri())
         (folder / "admin.pem").write_bytes(ADMIN.pem())
 
     async def admin(self, *words):
@@ -43,7 +43,7 @@ class Team:
         return self.folder / name
 
     def keys(self):
-        entries = self.desk.machine.registry.cluster.identities.entries
+        entries = self.node.machine.registry.cluster.identities.entries
         return {
             key: each for key, each in entries.items() if each.registered_by and not (each.revoked or each.expires_ms)
         }
@@ -53,9 +53,9 @@ class Team:
 async def team(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    desk = Desk(read_tokens=("sesame",))
-    async with listening(desk) as url:
-        yield Team(tmp_path, desk, url)
+    node = UnreplicatedNode(read_tokens=("sesame",))
+    async with listening(node) as url:
+        yield Team(tmp_path, node, url)
 
 
 async def refusal(invitation, *words):
@@ -101,8 +101,8 @@ async def test_what_is_wrong_on_this_machine_leaves_the_invitation_unused(team):
     assert "begins with swoosh-invite-" in await refusal(invitation[3:], clone)
     assert "leave out --project" in await refusal(invitation, clone, "--project", "other")
     assert "No such option" in await refusal(invitation, clone, "--agnet", "claude")
-    async with listening(Desk(settings={"window_source": "always_open"})) as elsewhere:
-        assert f"is for the cluster {team.desk.cluster_id}" in await refusal(invitation, clone, "--address", elsewhere)
+    async with listening(UnreplicatedNode(settings={"window_source": "always_open"})) as elsewhere:
+        assert f"is for the cluster {team.node.cluster_id}" in await refusal(invitation, clone, "--address", elsewhere)
     assert not team.keys()
     await joins(f"{invitation[:70]}\n {invitation[70:]}", clone)
     assert (await find_repository_home(clone)).remote == "up"
@@ -113,8 +113,8 @@ async def test_a_pinned_invitation_is_used_only_at_the_server_with_its_key(team)
     ours.issue()
     other.issue()
     async with (
-        port_of(team.desk, certificate=certificate_of(ours)) as right,
-        port_of(team.desk, certificate=certificate_of(other)) as wrong,
+        port_of(team.node, certificate=certificate_of(ours)) as right,
+        port_of(team.node, certificate=certificate_of(other)) as wrong,
     ):
         pinned = f"https://{pin_of(ours)}@127.0.0.1:{right.port}"
         invitation = await team.invites("--address", pinned)

@@ -16,9 +16,9 @@ def step(operator):
     """Takes a step on a board whose two tasks are accepted, one of them after a rejection."""
 
     def take(transition, by="operator", **inputs):
-        operator.desk.does("default", transition, inputs, by)
+        operator.node.does("default", transition, inputs, by)
 
-    operator.desk.begins("default")
+    operator.node.begins("default")
     take("TASKS_CONFIGURED", check="make test")
     take("TASKS_ADDED", tasks=[{"id": name, "title": "Write it"} for name in TASKS])
     for name, verdict in (("parser", "reject"), ("parser", "approve"), ("lexer", "approve")):

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.cli.boards import WORK, home, step
-from tests.helpers.core.removal import remove_at_desk
+from tests.helpers.core.removal import remove_on_node
 from tests.helpers.node.terminal import typed
 
 __all__ = ["home", "step"]
@@ -17,7 +17,7 @@ def removed(operator, step, home):
     step("TASK_DONE", commit=WORK)
     step("TASK_JUDGED", by="operator", commit=WORK, verdict="approve")
     step("TASK_MERGED", by="operator", commit=WORK, merged="2" * 40)
-    remove_at_desk(operator.desk, "default")
+    remove_on_node(operator.node, "default")
 
 
 @pytest.mark.slow

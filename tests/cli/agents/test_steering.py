@@ -9,7 +9,7 @@ from tests.cli.conftest import Operator, key_file
 from tests.helpers.common.gits import Repository
 from tests.helpers.core.charts import released_chart
 from tests.helpers.node.terminal import listening, typed
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 CHOICES = [
     {"id": "once", "label": "Allow once", "allows": True},
@@ -22,21 +22,21 @@ class Person:
     """Somebody at a terminal. The agent `ada` works on `parser`; `lexer` is open, and a stranger wrote it."""
 
     def __init__(self, operator):
-        self.operator, self.desk = operator, operator.desk
-        self.desk.begins("default")
+        self.operator, self.node = operator, operator.node
+        self.node.begins("default")
         lexer = {"id": "lexer", "title": "Split it", "text": "Into *tokens*.", "outside": True}
-        self.desk.does("default", "TASKS_ADDED", {"tasks": [{"id": "parser", "title": "Write it"}, lexer]})
+        self.node.does("default", "TASKS_ADDED", {"tasks": [{"id": "parser", "title": "Write it"}, lexer]})
         self.agent_does("TASK_CLAIMED", agent="ada", lease_ms=60_000)
 
     def agent_does(self, transition, **inputs):
-        self.desk.does("default", transition, {"task": "parser", **inputs}, "agent")
+        self.node.does("default", transition, {"task": "parser", **inputs}, "agent")
 
     async def types(self, *words, **settings):
         return await typed(*words, "--endpoint", self.operator.url, "--key", self.operator.key, **settings)
 
     @property
     def board(self):
-        return self.desk.machine.project("default").regions.tasks
+        return self.node.machine.project("default").regions.tasks
 
 
 @pytest.fixture
@@ -116,7 +116,7 @@ def submit_in_repository(person, tmp_path, monkeypatch):
     repository = Repository(tmp_path / "atlas")
     base = repository.commit({"parser.py": "one\ntwo\n"})
     repository.git("branch", "swoosh/merged", base)
-    person.desk.does("default", "TASKS_CONFIGURED", {"base": "main", "target": "swoosh/merged"})
+    person.node.does("default", "TASKS_CONFIGURED", {"base": "main", "target": "swoosh/merged"})
     repository.git("switch", "--quiet", "--create", "work")
     person.agent_does("TASK_DONE", commit=repository.commit({"parser.py": "one\nthree\n"}))
     home = RepositoryHome(repository.path, repository.path / ".git" / "swoosh")
@@ -144,9 +144,9 @@ async def test_a_rejection_carries_comments_with_their_code(person, tmp_path, mo
 @pytest.mark.slow
 async def test_with_an_older_statechart_each_command_says_what_to_do(tmp_path, monkeypatch):
     monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", released_chart(4))
-    desk = Desk()
-    async with listening(desk) as url:
-        person = Person(Operator(desk, url, key_file(tmp_path, "operator")))
+    node = UnreplicatedNode()
+    async with listening(node) as url:
+        person = Person(Operator(node, url, key_file(tmp_path, "operator")))
         for words in (["task", "stop", "parser"], ["task", "message", "parser", "Hello"], ["pause"], ["resume"]):
             done = await person.types(*words)
             assert done.exit_code == 1 and "swoosh upgrade activate. Until then, " in done.stderr, done.output

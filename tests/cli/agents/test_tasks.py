@@ -21,13 +21,13 @@ __all__ = ["home", "step"]
 
 
 def state_of(operator, task):
-    return operator.desk.machine.project("default").regions.tasks.entries[task].state
+    return operator.node.machine.project("default").regions.tasks.entries[task].state
 
 
 async def test_a_task_that_is_done_again_shows_its_new_commit(operator):
-    operator.desk.begins("default")
-    operator.desk.does("default", "TASKS_ADDED", {"tasks": [{"id": "parser", "title": "Write it"}]})
-    operator.desk.merges_and_does_again("parser", "1" * 40)
+    operator.node.begins("default")
+    operator.node.does("default", "TASKS_ADDED", {"tasks": [{"id": "parser", "title": "Write it"}]})
+    operator.node.merges_and_does_again("parser", "1" * 40)
     done = await operator.run("task", "show", "parser")
     assert "...1111111" in done.stdout, done.output
 
@@ -182,13 +182,13 @@ async def test_answers_for_all_tasks_are_listed_and_removed(step, home):
 @pytest.mark.slow
 async def test_open_tasks_are_listed_as_agents_take_them_and_name_a_missing_label(operator, step, home):
     new = [{"id": "last", "labels": ["gpu"]}, {"id": "first"}, {"id": "then", "after": ["first"], "priority": 0}]
-    operator.desk.does("default", "TASKS_ADDED", {"tasks": [{"title": "Do it", **each} for each in new]})
+    operator.node.does("default", "TASKS_ADDED", {"tasks": [{"title": "Do it", **each} for each in new]})
     for words in ((), ("--all",)):
         rows = (await typed("tasks", *words)).stdout.splitlines()[3:]
         assert [row.split()[0] for row in rows] == ["first", "last", "then"]
         assert "has the label gpu; start one: swoosh agent --label gpu --agent NAME" in rows[1]
     pool = {"kind": "codex", "role": "work", "lease_ms": 600_000, "labels": ["gpu"]}
-    operator.desk.does("default", "AGENTS_PRESENT", pool, "agent")
+    operator.node.does("default", "AGENTS_PRESENT", pool, "agent")
     assert "gpu" not in (await typed("tasks")).stdout
 
 
@@ -202,7 +202,7 @@ async def test_the_list_ends_with_what_needs_the_user(operator, step, home):
 @pytest.mark.slow
 async def test_a_hold_is_named_before_the_needs_that_it_blocks(operator, step, home):
     step("TASK_RETURNED", outcome="question", reason="TOML or YAML?")
-    operator.desk.does("default", "CONTROL_PAUSED", {"reason": "audit"})
+    operator.node.does("default", "CONTROL_PAUSED", {"reason": "audit"})
     first, _, second, *_ = (await typed("tasks")).stderr.partition("Needs you:\n")[2].splitlines()
     assert "because the project is paused" in first and "TOML or YAML?" in second
 

@@ -10,14 +10,14 @@ from swoosh.state import Budget
 @pytest.fixture
 def rules(operator):
     """Reads the rules of a board on which one agent has reported its usage, and one has not."""
-    does, claim = operator.desk.does, {"lease_ms": 60_000}
-    operator.desk.begins("default")
+    does, claim = operator.node.does, {"lease_ms": 60_000}
+    operator.node.begins("default")
     does("default", "TASKS_ADDED", {"tasks": [{"id": name, "title": name} for name in ("parser", "lexer")]})
     usage = {"input_tokens": 1_200_000, "output_tokens": 34_000, "cost_micros": 2_500_000}
     for task, agent, report in (("parser", "ada", {"usage": usage}), ("lexer", "bo", {})):
         does("default", "TASK_CLAIMED", {"task": task, "agent": agent, **claim}, "agent")
         does("default", "TASK_RETURNED", {"task": task, "reason": "no", "attempt": {"number": 1, **report}}, "agent")
-    return lambda: operator.desk.machine.project("default").regions.tasks.rules
+    return lambda: operator.node.machine.project("default").regions.tasks.rules
 
 
 async def test_usage_is_shown_by_agent_and_task_and_unknown_is_not_zero(operator, rules):

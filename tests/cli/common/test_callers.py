@@ -41,7 +41,7 @@ READS = (
 @pytest.fixture
 def locked(operator: Operator) -> Operator:
     """A node whose reads need a token."""
-    operator.desk.config.read_tokens = (SecretString(TOKEN),)
+    operator.node.config.read_tokens = (SecretString(TOKEN),)
     return operator
 
 
@@ -73,7 +73,7 @@ async def test_a_signer_that_is_unknown_learns_which_cluster_answered(operator: 
     key = str(key_file(tmp_path, "stranger"))
     done = await operator.run("propose", "PROJECT_CREATED", "--inputs", '{"brief": "b"}', "--key", key)
     assert done.exit_code == 1 and "UNKNOWN_SIGNER" in done.stderr
-    assert f"the cluster that answered is {operator.desk.cluster_id}" in done.stderr
+    assert f"the cluster that answered is {operator.node.cluster_id}" in done.stderr
 
 
 async def test_a_named_cluster_keeps_endpoints_key_and_token(
@@ -189,17 +189,17 @@ async def test_completion_knows_transitions_projects_and_keys(
 async def test_a_followed_log_shows_a_step_between_history_and_stream(
     operator: Operator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    desk, loop, watch = operator.desk, asyncio.get_running_loop(), Client.watch
+    node, loop, watch = operator.node, asyncio.get_running_loop(), Client.watch
 
     async def pause() -> None:
-        desk.does("apollo", "CONTROL_PAUSED", {"reason": "r"})
+        node.does("apollo", "CONTROL_PAUSED", {"reason": "r"})
 
     async def first_event(client: Client, project: str, **how: str) -> AsyncIterator[Event]:
         await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(pause(), loop))
         async with asyncio.timeout(10):
             yield await anext(watch(client, project, **how))
 
-    desk.begins("apollo")
+    node.begins("apollo")
     monkeypatch.setattr(Client, "watch", first_event)
     done = await operator.run("log", "--project", "apollo", "--follow")
     assert done.exit_code == 0 and "CONTROL_PAUSED" in done.stdout.splitlines()[-1]

@@ -36,7 +36,7 @@ def write_directory(path, cluster_id, endpoint, **fields):
 )
 async def test_another_cluster_is_refused_and_both_are_named(operator, tmp_path, line, code):
     done = await typed(*line.split(), write_directory(tmp_path, OTHER, operator.url))
-    assert done.exit_code == code and OTHER in done.output and operator.desk.cluster_id in done.output
+    assert done.exit_code == code and OTHER in done.output and operator.node.cluster_id in done.output
 
 
 async def test_the_variable_counts_only_with_the_variable_of_the_address(operator):
@@ -57,7 +57,7 @@ async def test_a_running_command_does_not_adopt_another_id(operator, tmp_path):
 @pytest.mark.parametrize("field", ["earlier_endpoints", "spare_endpoints"])
 async def test_the_cluster_is_found_at_its_other_addresses(operator, tmp_path, unused_tcp_port, field):
     write_directory(
-        tmp_path, operator.desk.cluster_id, f"http://127.0.0.1:{unused_tcp_port}", **{field: (operator.url,)}
+        tmp_path, operator.node.cluster_id, f"http://127.0.0.1:{unused_tcp_port}", **{field: (operator.url,)}
     )
     done = await typed("projects", "--cluster", tmp_path)
     assert done.exit_code == 0 and f"so this uses {operator.url}" in done.stderr

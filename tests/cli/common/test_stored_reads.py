@@ -20,11 +20,11 @@ NO_OP, COMMAND = b"\x01", b"\x00a step"
 
 @pytest.fixture
 def stored(operator):
-    desk = operator.desk
-    desk.begins("atlas")
-    desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "a", "title": "A"}, {"id": "b", "title": "B", "after": ["a"]}]})
-    desk.removes("atlas", 2)
-    return StoredReads(desk.store, desk.cluster_id, "n1", desk.clock)
+    node = operator.node
+    node.begins("atlas")
+    node.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "a", "title": "A"}, {"id": "b", "title": "B", "after": ["a"]}]})
+    node.removes("atlas", 2)
+    return StoredReads(node.store, node.cluster_id, "n1", node.clock)
 
 
 async def test_the_bodies_are_those_of_a_node(operator, stored):

@@ -99,7 +99,7 @@ def test_a_bundle_keeps_what_is_no_password() -> None:
 async def test_a_bundle_says_who_is_in_the_cluster_what_is_set_and_what_was_refused(
     operator: Operator, tmp_path: Path
 ) -> None:
-    refused = operator.desk.created("apollo", current_state_hash="sha256-" + "0" * 64)
+    refused = operator.node.created("apollo", current_state_hash="sha256-" + "0" * 64)
     async with aiohttp.ClientSession(operator.url) as session:
         await session.post("/transition", json=refused)
     done = await operator.run("debug", "bundle", "--out", str(tmp_path / "b.tar.gz"))
@@ -111,7 +111,7 @@ async def test_a_bundle_says_who_is_in_the_cluster_what_is_set_and_what_was_refu
     assert {"Identities", "Settings", "Flags", "Members", "Chart"} <= found["cluster"]["projection"].keys()
     assert "admin" in [each["Name"] for each in found["cluster"]["projection"]["Identities"]["Entries"].values()]
     assert [each["code"] for each in found["rejections"]["rejections"]] == ["STALE_STATE"]
-    assert found["health"]["chart_hash"] == operator.desk.chart.hash
+    assert found["health"]["chart_hash"] == operator.node.chart.hash
 
 
 def test_a_bundle_also_lists_nodes_that_do_not_answer(tmp_path: Path) -> None:

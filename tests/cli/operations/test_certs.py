@@ -174,7 +174,7 @@ def test_a_new_license_replaces_the_content_of_the_file(cluster: Path) -> None:
 
 async def test_a_license_by_a_key_that_may_not_grant_one_is_refused(operator: Operator, tmp_path: Path) -> None:
     path = tmp_path / "license.json"
-    new, known = ("license", "new", str(path)), operator.desk.cluster_id
+    new, known = ("license", "new", str(path)), operator.node.cluster_id
     refused = await operator.run(*new, "--cluster-id", known, "--key", str(operator.key))
     assert refused.exit_code == 1 and not path.exists()
     assert refused.stderr == "swoosh: the cluster accepts no license by operator, only by node, provider\n"

@@ -107,7 +107,7 @@ async def test_the_advised_command_registers_an_agent_for_only_its_project(opera
 
 
 async def test_a_command_that_only_reads_takes_a_key_once_reads_are_restricted(operator, admin):
-    operator.desk.config.read_tokens = ("sesame",)
+    operator.node.config.read_tokens = ("sesame",)
     refused = await operator.run("identity", "list")
     assert refused.exit_code == 1 and "--key" in refused.stderr
     assert "proposer" in (await operator.run("identity", "list", "--key", admin)).stdout

@@ -17,7 +17,7 @@ from tests.helpers.node.unreplicated_node import FakeShelf
 @pytest.fixture
 def keeper(operator: Operator, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Operator:
     """An admin in an empty directory, and a node with a snapshot."""
-    operator.desk.donor = SnapshotServer("n1", FakeShelf(), operator.desk.clock)
+    operator.node.donor = SnapshotServer("n1", FakeShelf(), operator.node.clock)
     operator.key = key_file(tmp_path, "admin")
     (tmp_path / "here").mkdir()
     monkeypatch.chdir(tmp_path / "here")
@@ -35,7 +35,7 @@ async def test_a_place_that_ends_with_a_slash_is_made_a_directory(keeper: Operat
         done = await save(keeper, "new/backups/", *keep)
         assert done.exit_code == 0, done.output
         [saved] = Path("new/backups").iterdir()
-        assert saved.name == f"{keeper.desk.cluster_id}-7.tar.gz"
+        assert saved.name == f"{keeper.node.cluster_id}-7.tar.gz"
 
 
 async def test_a_place_without_a_slash_is_a_file(keeper: Operator) -> None:
@@ -57,12 +57,12 @@ async def test_status_shows_only_a_backup_that_passed_its_check(keeper):
         async def read(self, *arguments):
             return bytes(len(await super().read(*arguments)))
 
-    good, keeper.desk.donor = keeper.desk.donor, SnapshotServer("n1", DamagedShelf(), keeper.desk.clock)
+    good, keeper.node.donor = keeper.node.donor, SnapshotServer("n1", DamagedShelf(), keeper.node.clock)
     done = await save(keeper, "backups/")
     assert done.exit_code == 1 and "is damaged" in done.stderr and not list(Path("backups").iterdir())
-    assert keeper.desk.reminders.describe_last_backup().state == "never"
+    assert keeper.node.reminders.describe_last_backup().state == "never"
 
-    keeper.desk.donor = good
+    keeper.node.donor = good
     assert (await save(keeper, "backups/")).exit_code == 0
     assert " s ago\n" in (await keeper.run("status")).stdout
 
@@ -70,15 +70,15 @@ async def test_status_shows_only_a_backup_that_passed_its_check(keeper):
 async def test_a_failed_nightly_backup_shows_with_its_cause_until_one_finishes(keeper):
     Path("file").touch()
     await save(keeper, "file/backups/")
-    assert keeper.desk.reminders.describe_last_backup().failure is None, "a person has seen this one"
+    assert keeper.node.reminders.describe_last_backup().failure is None, "a person has seen this one"
     indexes = set()
     for _ in range(2):
         assert (await save(keeper, "file/backups/", "--keep", "14")).exit_code == 1
-        indexes.add(keeper.desk.machine.position.index)
+        indexes.add(keeper.node.machine.position.index)
     assert len(indexes) == 1, "a retry adds no record"
     for command in ("status", "health"):
         assert "s ago: [Errno 20] Not a directory: 'file/backups'" in (await keeper.run(command)).stderr
-    assert "file/" not in keeper.desk.reminders.describe_last_backup(with_reason=False).failure.reason
+    assert "file/" not in keeper.node.reminders.describe_last_backup(with_reason=False).failure.reason
     await save(keeper, "backups/", "--keep", "14")
     assert "FAILED" not in (await keeper.run("status")).output
 
@@ -100,7 +100,7 @@ async def test_sigterm_leaves_no_draft(keeper):
             await has_ended.wait()
             return await super().read(*arguments)
 
-    keeper.desk.donor = SnapshotServer("n1", StalledShelf(), keeper.desk.clock)
+    keeper.node.donor = SnapshotServer("n1", StalledShelf(), keeper.node.clock)
     words = ("snapshot", "save", "./", "--key", keeper.key, "--endpoint", keeper.url)
     saving = await asyncio.create_subprocess_exec(Path(sys.executable).with_name("swoosh"), *words)
     while not list(Path().iterdir()):
@@ -110,11 +110,11 @@ async def test_sigterm_leaves_no_draft(keeper):
     code = await saving.wait()
     has_ended.set()
     assert code == 143 and not list(Path().iterdir())
-    assert keeper.desk.reminders.describe_last_backup().state == "never"
+    assert keeper.node.reminders.describe_last_backup().state == "never"
 
 
 async def test_the_admins_key_is_enough_if_reads_need_a_token(keeper: Operator) -> None:
-    keeper.desk.config.read_tokens = ("a-token",)
+    keeper.node.config.read_tokens = ("a-token",)
     assert (await keeper.run("snapshot", "list")).exit_code != 0
     done = await save(keeper, "atlas.tar.gz")
     assert done.exit_code == 0, done.output

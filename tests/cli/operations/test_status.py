@@ -14,23 +14,23 @@ from cluster.cli.operations.health_survey import (
     merge_member_reports,
 )
 from tests.helpers.node.terminal import listening, typed
-from tests.helpers.node.unreplicated_node import Desk
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 
 async def test_one_node_tells_about_all_members() -> None:
-    desk = Desk()
-    desk.raft.down = {"n3"}
-    async with listening(desk) as endpoint:
+    node = UnreplicatedNode()
+    node.raft.down = {"n3"}
+    async with listening(node) as endpoint:
         assert set((await fetch_member_reports([endpoint], 5.0))[0]) == {"n1", "n2", "n3"}
         found = await fetch_health_of_endpoints([endpoint], 5.0)
     assert list(found.reports) == ["n1"] and found.unreachable_members == ["n3"]
 
 
 async def test_what_members_know_of_each_other_needs_the_token(tmp_path: Path) -> None:
-    desk = Desk(read_tokens=("sesame",))
-    desk.raft.down = {"n3"}
+    node = UnreplicatedNode(read_tokens=("sesame",))
+    node.raft.down = {"n3"}
     (tmp_path / "token").write_text("sesame")
-    async with listening(desk) as endpoint:
+    async with listening(node) as endpoint:
         refused = await typed("status", "--endpoint", endpoint)
         shown = await typed("status", "--endpoint", endpoint, "--token-file", tmp_path / "token")
     assert "PROBLEM is incomplete" in refused.stderr and "PROBLEM is incomplete" not in shown.stderr
@@ -51,7 +51,7 @@ def test_a_cut_between_two_members_shows_although_others_reach_both() -> None:
 
 
 async def test_a_removed_node_among_the_endpoints_is_named_and_not_believed() -> None:
-    member, removed = Desk(), Desk()
+    member, removed = UnreplicatedNode(), UnreplicatedNode()
     removed.greetings.is_removed, removed.raft.down = True, {"n2", "n3"}
     async with listening(member) as first, listening(removed) as second:
         alone = await typed("status", "--endpoint", second)
@@ -63,7 +63,7 @@ async def test_a_removed_node_among_the_endpoints_is_named_and_not_believed() ->
 
 @pytest.mark.slow
 async def test_a_node_of_another_cluster_is_named_and_not_believed() -> None:
-    member, stranger = Desk(), Desk(insecure=True, unready_reasons=["a stranger's problem"])
+    member, stranger = UnreplicatedNode(), UnreplicatedNode(insecure=True, unready_reasons=["a stranger's problem"])
     async with listening(stranger) as wrong, listening(member) as first, listening(member) as second:
         for order in ((wrong, first, second), (first, second, wrong)):
             shown = await typed("status", "--output", "json", *(f"--endpoint={each}" for each in order))
@@ -74,18 +74,18 @@ async def test_a_node_of_another_cluster_is_named_and_not_believed() -> None:
 
 
 async def test_a_change_of_members_in_progress_is_shown() -> None:
-    desk = Desk()
-    desk.member_change.build_status = lambda: {
+    node = UnreplicatedNode()
+    node.member_change.build_status = lambda: {
         "members": ["n1", "n2", "n4"],
         "waiting_for": {"n4": "cannot be reached"},
     }
-    async with listening(desk) as endpoint:
+    async with listening(node) as endpoint:
         shown = await typed("status", "--endpoint", endpoint)
     assert "The members are changing to n1, n2, n4; n4 cannot be reached." in shown.stderr
 
 
 async def test_a_read_goes_on_to_a_member_after_a_removed_node() -> None:
-    member, removed = Desk(), Desk(has_caught_up=False)
+    member, removed = UnreplicatedNode(), UnreplicatedNode(has_caught_up=False)
     member.begins("atlas")
     async with listening(removed) as first, listening(member) as second:
         shown = await typed("state", "--project", "atlas", "--endpoint", first, "--endpoint", second)

@@ -17,14 +17,14 @@ from swoosh.state import Council, as_project
 from tests.cli.conftest import key_file
 from tests.helpers.core.electors import asked, message
 from tests.helpers.node.terminal import listening, typed
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
 
 class Office:
     """A terminal with the keys of all electors, and the node that the commands use."""
 
-    def __init__(self, desk: Desk, url: str, keys: Path) -> None:
-        self.desk, self.keys, self._url = desk, keys, url
+    def __init__(self, node: UnreplicatedNode, url: str, keys: Path) -> None:
+        self.node, self.keys, self._url = node, keys, url
 
     async def swoosh(self, *arguments: str | Path, key: str | None = None, stdin: str = "") -> Result:
         signs = ["--key", self.keys / f"{key}.pem"] if key else []
@@ -39,19 +39,19 @@ class Office:
 
     @property
     def council(self) -> Council:
-        held = self.desk.machine.project("default")
+        held = self.node.machine.project("default")
         assert held is not None
         return as_project(held.regions).council
 
 
 @pytest.fixture
 async def office(tmp_path: Path) -> AsyncIterator[Office]:
-    desk = Desk()
-    desk.elect()
+    node = UnreplicatedNode()
+    node.elect()
     for name in KEYS:
         key_file(tmp_path, name)
-    async with listening(desk) as url:
-        yield Office(desk, url, tmp_path)
+    async with listening(node) as url:
+        yield Office(node, url, tmp_path)
 
 
 def vote_of(line: str) -> SubmittedVote:
@@ -66,7 +66,7 @@ def vote_of(line: str) -> SubmittedVote:
 async def test_an_elector_is_shown_the_motion_before_signing(office: Office) -> None:
     done = await office.swoosh("council", "vote", key="ed", stdin="y\n")
     assert done.exit_code == 0, done.output
-    on = asked(office.desk.machine)
+    on = asked(office.node.machine)
     for seen in (on.member_set_hash, "lead: al", KEYS["agent"].principal, "election 1"):
         assert seen in done.stderr
     vote = vote_of(done.stdout)
@@ -81,7 +81,7 @@ async def test_a_vote_goes_to_a_file_or_to_the_leader(office: Office) -> None:
     assert done.exit_code == 0 and vote_of(path.read_text()).voter == KEYS["ed"].principal
     posted = await office.swoosh("council", "vote", "--yes", "--post", key="eva")
     assert posted.exit_code == 0 and "counted" in posted.stderr
-    found: Any = office.desk.votes.add_vote_and_get_tally("default")
+    found: Any = office.node.votes.add_vote_and_get_tally("default")
     assert [vote.voter for vote in found.votes] == [KEYS["eva"].principal]
 
 
@@ -164,7 +164,7 @@ def told(done: Result) -> list[dict[str, Any]]:
 
 async def test_saved_messages_can_be_sent_repeatedly(office: Office) -> None:
     path = office.keys / "topic.jsonl"
-    created = message(office.desk.created("apollo"), type=PROPOSAL_MESSAGE_TYPE)
+    created = message(office.node.created("apollo"), type=PROPOSAL_MESSAGE_TYPE)
     path.write_text(
         await office.vote("ed") + "\n" + json.dumps({"type": "hmmm.message"}) + "\n" + json.dumps(created) + "\n"
     )

@@ -15,7 +15,7 @@ PAUSE = ("CONTROL_PAUSED", "--inputs", '{"reason": "audit"}')
 
 
 async def test_the_changes_of_an_acceptable_transition_are_listed_by_field(operator: Operator) -> None:
-    head = operator.desk.head()
+    head = operator.node.head()
     done = await operator.explain(*PAUSE)
     assert done.exit_code == 0, done.output
     assert "would be accepted" in done.stderr
@@ -24,12 +24,12 @@ async def test_the_changes_of_an_acceptable_transition_are_listed_by_field(opera
     assert ["Pause.Reason", "-", "audit"] in shown
     assert ["Epoch[Pause]", "-", "1"] in shown
     assert f"propose against: {head}" in done.stdout
-    assert operator.desk.head() == head, "nothing was written"
+    assert operator.node.head() == head, "nothing was written"
 
 
 async def test_the_json_output_has_the_same_content(operator: Operator) -> None:
     found = (await operator.as_json(*PAUSE))["CONTROL_PAUSED"]
-    assert (found["outcome"], found["against"]) == ("accepted", operator.desk.head())
+    assert (found["outcome"], found["against"]) == ("accepted", operator.node.head())
     moved = {change["path"]: (change["before"], change["after"]) for change in found["changes"]}
     assert moved["Pause.Phase"] == ("RUNNING", "PAUSED")
     assert moved["HLCLast.Signer"] == ("", KEYS["operator"].principal)
@@ -38,7 +38,7 @@ async def test_the_json_output_has_the_same_content(operator: Operator) -> None:
 
 async def test_a_refusal_shows_the_state_hash(operator: Operator) -> None:
     found = (await operator.as_json("CONTROL_RESUMED", "--inputs", '{"reason": "x"}'))["CONTROL_RESUMED"]
-    assert (found["outcome"], found["code"], found["against"]) == ("refused", "WRONG_PHASE", operator.desk.head())
+    assert (found["outcome"], found["code"], found["against"]) == ("refused", "WRONG_PHASE", operator.node.head())
     nowhere = (await operator.as_json(*PAUSE, "--project", "nobodys"))["CONTROL_PAUSED"]
     assert (nowhere["code"], nowhere["against"]) == ("UNKNOWN_PROJECT", state.EMPTY_PROJECT_STATE_HASH)
 
@@ -59,7 +59,7 @@ async def test_a_command_about_a_misspelt_project_is_refused(operator: Operator,
     inputs = ("--project", "@cluster", "--inputs", '{"project": "defualt", "before_index": 1}')
     done = await operator.run(command, "LEDGER_PRUNED", *inputs, "--key", key_file(tmp_path, "admin"))
     assert done.exit_code == 1 and "no project defualt exists" in done.stderr
-    operator.desk.config.read_tokens = (SecretString("sesame"),)  # a proposal needs none
+    operator.node.config.read_tokens = (SecretString("sesame"),)  # a proposal needs none
     right = [text.replace("defualt", "default") for text in inputs]
     done = await operator.run(command, "LEDGER_PRUNED", *right, "--key", key_file(tmp_path, "admin"))
     assert done.exit_code == 0, done.output

@@ -17,7 +17,7 @@ from swoosh.outcome import FieldChange
 from tests.cli.conftest import Operator
 from tests.helpers.node.store_history import history, recorded
 from tests.helpers.node.terminal import listening, typed
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
 LAST = len(history().entries)
 
@@ -43,7 +43,7 @@ class Remembers:
 
 
 async def test_diff_shows_what_differs_in_the_end_and_who_changed_it(operator: Operator) -> None:
-    operator.desk.look_back = Remembers()
+    operator.node.look_back = Remembers()
     done = await operator.run("diff", "--from", "0")
     assert done.exit_code == 0, done.output
     header, *rows = done.stdout.splitlines()
@@ -55,10 +55,10 @@ async def test_the_time_in_the_log_names_the_state_after_that_step(operator: Ope
     class Asked:
         async def read_past_state(self, project: str, upto: LogMark, deadline: float, **_) -> PastState:
             places.append(upto)
-            return PastState(upto.index, operator.desk.machine.project(project), [])
+            return PastState(upto.index, operator.node.machine.project(project), [])
 
     places: list[LogMark] = []
-    operator.desk.look_back = Asked()
+    operator.node.look_back = Asked()
     create = ("propose", "PROJECT_CREATED", "--project", "apollo", "--inputs", '{"brief": "b"}')
     assert (await operator.run(*create, "--key", str(operator.key))).exit_code == 0
     record = json.loads((await operator.run("log", "--project", "apollo", "-o", "json")).stdout)
@@ -112,9 +112,9 @@ async def test_bisect_compares_stores_and_nodes(operator: Operator, stores: tupl
 
 
 async def test_commands_say_that_records_were_removed(operator: Operator) -> None:
-    operator.desk.does("atlas", "PROJECT_CREATED", {"brief": "b"}, "proposer")
+    operator.node.does("atlas", "PROJECT_CREATED", {"brief": "b"}, "proposer")
     created = json.loads((await operator.run("log", "--project", "atlas", "-o", "json")).stdout)
-    operator.desk.removes("atlas", 1)
+    operator.node.removes("atlas", 1)
     done = await operator.run("log", "--project", "atlas")
     assert done.exit_code == 0 and "Records 1 to 1 were removed" in done.stderr
     assert [line.split()[0] for line in done.stdout.splitlines()] == ["2", "3"]
@@ -124,13 +124,13 @@ async def test_commands_say_that_records_were_removed(operator: Operator) -> Non
 
 
 async def test_bisect_compares_what_two_nodes_still_keep(operator: Operator) -> None:
-    other = Desk()
-    for desk, brief in ((operator.desk, "one"), (other, "other")):
-        desk.does("atlas", "PROJECT_CREATED", {"brief": brief}, "proposer")
+    other = UnreplicatedNode()
+    for node, brief in ((operator.node, "one"), (other, "other")):
+        node.does("atlas", "PROJECT_CREATED", {"brief": brief}, "proposer")
     other.removes("atlas", 1)
     async with listening(other) as url:
         behind = await typed("bisect", operator.url, url)
-        operator.desk.removes("atlas", 2)
+        operator.node.removes("atlas", 2)
         differs = await typed("bisect", operator.url, url)
     assert behind.exit_code == 0 and "has removed all records that the other has: atlas" in behind.stderr
     assert differs.exit_code == 1 and "project atlas, record 3\nit may have begun earlier" in differs.stdout

@@ -9,13 +9,13 @@ from tests.cli.conftest import key_file
 def report(operator, transition, rule, severity="critical", value="one"):
     findings = [{"rule": rule, "severity": severity, "location": "a.py:1", "value_hash": digest("secret", value)}]
     if transition == "POLICY_BREACHED":
-        operator.desk.does("default", transition, {"rationale": "a scan", "findings": findings}, by="provider")
+        operator.node.does("default", transition, {"rationale": "a scan", "findings": findings}, by="provider")
     else:
-        operator.desk.does("default", transition, {"findings": findings})
+        operator.node.does("default", transition, {"findings": findings})
 
 
 def list_rules(operator):
-    return [each.rule for each in operator.desk.machine.project("default").regions.policy.findings]
+    return [each.rule for each in operator.node.machine.project("default").regions.policy.findings]
 
 
 @pytest.mark.parametrize(

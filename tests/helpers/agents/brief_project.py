@@ -3,8 +3,8 @@
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.policy.tasks.source_issue import map_issues_to_briefs
 from swoosh.briefs import VERIFIER_LABEL
-from tests.helpers.agents.issue_project import HelperBoard, Site
-from tests.helpers.core.board_council import SEATS, BoardCouncilStory, commit_of
+from tests.helpers.agents.issue_project import HelperBoard, IssueProject
+from tests.helpers.core.board_council import SEATS, SoloCouncil, commit_of
 from tests.helpers.standins.forge_servers.github import GitHubServer
 
 TITLE, TEXT = "Design Brief: orders", "Export the orders.\n\n## Acceptance criteria\n\n- [ ] It is fast"
@@ -18,11 +18,11 @@ class CouncilBoard(HelperBoard):
         return self._read[1]
 
 
-class BriefSite(Site):
+class BriefProject(IssueProject):
     """A runner serves it, or else a helper as the project that a webhook has made for issue 1."""
 
     def __init__(self, server=GitHubServer, *, from_webhook=False):
-        self.story, self.from_webhook = BoardCouncilStory(), from_webhook
+        self.story, self.from_webhook = SoloCouncil(), from_webhook
         self.label, self.signer = ("chorus-entrypoint", "pam") if from_webhook else ("swoosh-brief", "op")
         for name in SEATS.values():
             self.story.announce(name, labels=[VERIFIER_LABEL])

@@ -16,7 +16,7 @@ from cluster.agents.runner.connection import AgentConnection
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.state import Delivery
-from tests.helpers.agents.merging import Story, sure
+from tests.helpers.agents.merging import MergeProject, sure
 from tests.helpers.agents.worker_world import PROJECT
 from tests.helpers.standins.forge_servers.github import GitHubServer
 
@@ -24,7 +24,7 @@ LINES = "".join(f"line {number}\n" for number in range(1, 10))
 _ROLES = {"pam": "proposer:*", "alice": "agent", "bob": "agent"}
 
 
-class Team(Story):
+class Team(MergeProject):
     """``atlas`` is the repository at the forge, and ``mine`` the user's clone."""
 
     async def begin(self, check=""):

@@ -16,7 +16,7 @@ COMMIT = 'commit() { git add -Af; git commit -q --no-verify --allow-empty -m "$1
 NO_UNTIDY = "! git diff --cached | grep '^+untidy'"
 
 
-class Story:
+class GatedRepository:
     """A user's repository, in which an agent's work is a shell script."""
 
     def __init__(self, folder):

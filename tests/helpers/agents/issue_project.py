@@ -32,7 +32,7 @@ def _project():
     return solo
 
 
-class Site(SystemClock):
+class IssueProject(SystemClock):
     """Tests act at the `forge` or on the board, and then let time pass.
 
     Attributes:
@@ -208,7 +208,7 @@ class HelperBoard(Board):
 
 @pytest.fixture
 def site(request):
-    with Site(getattr(request, "param", GitHubServer)) as made:
+    with IssueProject(getattr(request, "param", GitHubServer)) as made:
         yield made
 
 

@@ -45,7 +45,7 @@ class Told(MergerBoardWithMemoryFallback):
             yield
 
 
-class Story:
+class MergeProject:
     """A repository in which Ada and Bo have done tasks, and its board."""
 
     def __init__(self, folder: Path) -> None:

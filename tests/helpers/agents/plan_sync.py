@@ -8,7 +8,7 @@ from cluster.agents.policy.plans.sync import PlanSourceCheckout, decide_plan_syn
 from cluster.agents.policy.plans.sync_steps import SyncStepKind
 from swoosh.outcome import Accepted
 from swoosh.task_ids import derive_task_id
-from tests.helpers.core.solo_board import Story
+from tests.helpers.core.solo_board import SoloBoard
 
 COMMIT = "c" * 40
 DONE = PlanItemState.DONE
@@ -22,7 +22,7 @@ def plan_of(items, name="PLAN.md"):
     return Plan(name, PlanFormat.CHECKLIST, tuple(item(each) if isinstance(each, str) else each for each in items))
 
 
-class Desk:
+class PlanCheckout:
     """A checkout, and the board that it syncs. The task `foreign` comes from no plan."""
 
     def __init__(self, story, name="ada"):
@@ -70,9 +70,9 @@ class Desk:
 
 @pytest.fixture(scope="module")
 def empty():
-    return Story(the_chart(), ["foreign"])
+    return SoloBoard(the_chart(), ["foreign"])
 
 
 @pytest.fixture
-def desk(empty):
-    return Desk(empty.fork())
+def checkout(empty):
+    return PlanCheckout(empty.fork())

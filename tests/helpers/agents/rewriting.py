@@ -11,10 +11,10 @@ from cluster.agents.policy.merging.problems import HEADINGS_BY_PROBLEM, format_f
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.take.untaken import list_untaken_work
 from swoosh.state import RebuildChoice
-from tests.helpers.agents.merging import Story
+from tests.helpers.agents.merging import MergeProject
 
 
-class Rewriting(Story):
+class Rewriting(MergeProject):
     async def merged(self, **tasks: dict[str, str]) -> None:
         """Let each task be done on the target as it is then, and merged."""
         await self.merge()

@@ -38,7 +38,7 @@ class _BoardsDate(SystemClock):
         return super().wall_us() + self._offset_us
 
 
-class Story(merging.Story):
+class ScriptedTeam(merging.MergeProject):
     """Alice, Bob and others work in the repository ``where``. The target is the branch ``merged``."""
 
     def __init__(self, folder):

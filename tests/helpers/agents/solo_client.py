@@ -10,7 +10,7 @@ class Killed(Exception):
     pass
 
 
-class StoryBoard(Board):
+class SoloBoardClient(Board):
     """A board whose steps go straight to the state machine. Its process is killed after ``steps_left`` of them."""
 
     def __init__(self, project="atlas"):

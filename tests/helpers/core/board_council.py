@@ -21,7 +21,7 @@ def commit_of(name):
     return compute_hex_digest("commit", name.encode())[:40]
 
 
-class BoardCouncilStory:
+class SoloCouncil:
     """The members in ``seats`` have claimed their roles. They are elected if they fill all ``roles``."""
 
     def __init__(self, seats=SEATS, roles=None, optional=(), windows="always_open", formed=True):
@@ -134,7 +134,7 @@ class BoardCouncilStory:
 
 def story_with(*tasks, **options):
     """Return a story in whose first cycle these tasks are planned. Each is an id, or an id and a role."""
-    story = BoardCouncilStory(**options)
+    story = SoloCouncil(**options)
     for each in tasks:
         story.add(*each.split())
     story.advance()

@@ -22,11 +22,11 @@ def remove_finished(solo):
     return names
 
 
-def remove_at_desk(desk, project):
-    """As ``remove_finished``, for a desk. Its clock is ahead by the period afterwards."""
-    desk.does(project, "RETENTION_SET", PERIOD, "admin")
-    wall_us = desk.clock.wall_us
-    desk.clock.wall_us = lambda: wall_us() + PERIOD["period_ms"] * 1000
-    names = sorted(name for name, _ in iter_removable_tasks(desk.machine.project(project).regions.tasks))
-    desk.does(project, "TASKS_REMOVED", {"tasks": names}, "node")
+def remove_on_node(node, project):
+    """As ``remove_finished``, for a node. Its clock is ahead by the period afterwards."""
+    node.does(project, "RETENTION_SET", PERIOD, "admin")
+    wall_us = node.clock.wall_us
+    node.clock.wall_us = lambda: wall_us() + PERIOD["period_ms"] * 1000
+    names = sorted(name for name, _ in iter_removable_tasks(node.machine.project(project).regions.tasks))
+    node.does(project, "TASKS_REMOVED", {"tasks": names}, "node")
     return names

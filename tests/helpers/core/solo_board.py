@@ -8,7 +8,7 @@ from cluster.config import packaged_chart
 from swoosh.outcome import Accepted
 
 
-class Story:
+class SoloBoard:
     """A project with a board. Steps are about the task `parser` unless they name another."""
 
     def __init__(self, chart, names=("parser",)):

@@ -42,7 +42,7 @@ class Gate:
         raise AssertionError("BACKBEAT is no HTTP service")
 
 
-class Band(Leading):
+class BackbeatNode(Leading):
     """The provider and the broker. ``solo`` has a license that outlasts every test."""
 
     signer = "probe"

@@ -1,4 +1,4 @@
-"""A desk with the default windows, and a council of two agents without keys that works in the project `atlas`."""
+"""A node with the default windows, and a council of two agents without keys that works in the project `atlas`."""
 
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import SystemClock
@@ -7,7 +7,7 @@ from swoosh import windows
 from swoosh.hashing import digest
 from swoosh.outcome import Accepted
 from tests.helpers.core.electors import asked, cast
-from tests.helpers.node.unreplicated_node import KEYS, Desk
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
 PERIOD_MS = 60_000
 OFFSETS_MS = {"work": 10_000, "review": 45_000}
@@ -27,38 +27,38 @@ class Tide(SystemClock):
         self.ms += (OFFSETS_MS[window] - self.ms) % PERIOD_MS
 
 
-class CouncilDesk(Desk):
+class CouncilNode(UnreplicatedNode):
     """ada is the architect, and bo the developer. WHOOSH's routes need no token."""
 
     @classmethod
     def seated(cls, **settings):
-        desk = cls(
+        node = cls(
             clock=Tide(),
             whoosh=WhooshSettings(access=BearerAccessConfig({}, anonymous=frozenset({"admin"}))),
             settings=settings,
         )
-        desk.begins("atlas", "https://git.example/atlas")
+        node.begins("atlas", "https://git.example/atlas")
         electors = [KEYS[name].principal for name in ("ed", "eli", "eva")]
         roles = {"architect": "ada", "developer": "bo"}
         election = {"roles": list(roles), "electorate": electors, "threshold": 2, "formation": {"until_ms": 0}}
-        desk.step("COUNCIL_PROFILES_LOADED", election)
+        node.step("COUNCIL_PROFILES_LOADED", election)
         for role, agent in roles.items():
-            desk.step("COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent}, agent=agent)
-        on = asked(desk.machine, project="atlas")
-        ballots = [cast(on, desk.machine, KEYS[name].principal, KEYS[name].sign) for name in ("ed", "eli")]
+            node.step("COUNCIL_ROLE_CLAIMED", {"role": role, "agent": agent}, agent=agent)
+        on = asked(node.machine, project="atlas")
+        ballots = [cast(on, node.machine, KEYS[name].principal, KEYS[name].sign) for name in ("ed", "eli")]
         votes = [{"voter": each.voter, "vote": each.vote, "signature": each.signature} for each in ballots]
-        desk.step(
+        node.step(
             "COUNCIL_QUORUM_CERT",
             {"election": on.election, "member_set_hash": on.member_set_hash, "threshold": 2, "votes": votes},
         )
-        desk.step("INGESTION_SOURCES_RESOLVED", {"sources": ["https://git.example/atlas"]})
-        desk.step("INGESTION_FETCHED", {"content_hash": CONTENT})
-        desk.step("INGESTION_VALIDATED", {"outcomes": {"schema": "ok"}})
+        node.step("INGESTION_SOURCES_RESOLVED", {"sources": ["https://git.example/atlas"]})
+        node.step("INGESTION_FETCHED", {"content_hash": CONTENT})
+        node.step("INGESTION_VALIDATED", {"outcomes": {"schema": "ok"}})
         for name in ("INGESTION_INDEXED", "ENVIRONMENT_HEALTHY"):
-            desk.step(name, {"content_hash": CONTENT})
-        desk.step("COUNCIL_TOOLING_SYNCED", {"content_hash": CONTENT, "pins": {}})
-        desk.step("EXECUTION_BEGUN", desk.pins())
-        return desk
+            node.step(name, {"content_hash": CONTENT})
+        node.step("COUNCIL_TOOLING_SYNCED", {"content_hash": CONTENT, "pins": {}})
+        node.step("EXECUTION_BEGUN", node.pins())
+        return node
 
     @property
     def regions(self):

@@ -22,7 +22,7 @@ def record_fast_requests(listener, monkeypatch):
     return heads
 
 
-async def use_the_sdk(desk, url, token):
+async def use_the_sdk(node, url, token):
     """Propose and read through both transports of the SDK. Returns method and path of every request that was sent."""
     sent = []
 
@@ -34,10 +34,10 @@ async def use_the_sdk(desk, url, token):
         return record
 
     for project, transport in (("apollo", HttpTransport(bearer=token)), ("gemini", LoopbackTransport(bearer=token))):
-        desk.begins(project)
+        node.begins(project)
         transport.request = recording(transport.request)
         key = Key(KEYS["operator"].private)
-        async with Client(url, key=key, cluster_id=desk.cluster_id, transport=transport) as client:
+        async with Client(url, key=key, cluster_id=node.cluster_id, transport=transport) as client:
             board = Board(client, project)
             for number, options in enumerate(({}, {"dry_run": True}, {"on_stale": "resubmit"})):
                 inputs = {"tasks": [{"id": f"task-{number}", "title": "Write it"}]}

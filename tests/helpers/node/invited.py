@@ -1,4 +1,4 @@
-"""Invited keys on a desk."""
+"""Invited keys on a node."""
 
 from swoosh.client import Accepted, Client, Key
 from swoosh.proposal import CLUSTER

@@ -6,7 +6,7 @@ from cluster.http.app import build_public_app
 from cluster.http.listener import HttpListener
 from cluster.http.request import ListenerLimits
 from cluster.telemetry.metrics import Metrics
-from tests.helpers.node.unreplicated_node import CHART, Desk
+from tests.helpers.node.unreplicated_node import CHART, UnreplicatedNode
 
 MARKUP = "<script>document.title='run'</script><img src=x onerror=\"document.title='run'\">"
 COMMIT = "1" * 40
@@ -25,9 +25,9 @@ SET_HIDDEN = """(value) => {
 
 
 @asynccontextmanager
-async def serving(desk, context):
-    """The address of the desk's page. The tabs of ``context`` are closed before it stops."""
-    listener = HttpListener(build_public_app(desk, Metrics(CHART)), desk.clock, ListenerLimits())
+async def serving(node, context):
+    """The address of the node's page. The tabs of ``context`` are closed before it stops."""
+    listener = HttpListener(build_public_app(node, Metrics(CHART)), node.clock, ListenerLimits())
     await listener.start("127.0.0.1", 0)
     try:
         yield f"http://127.0.0.1:{listener.port}/"
@@ -37,17 +37,17 @@ async def serving(desk, context):
         await listener.stop()
 
 
-class BoardDesk(Desk):
-    """A desk whose project `default` has open tasks `t0`, `t1` and so on, and whose project `atlas` has none."""
+class BoardNode(UnreplicatedNode):
+    """A node whose project `default` has open tasks `t0`, `t1` and so on, and whose project `atlas` has none."""
 
     @classmethod
     def with_tasks(cls, count):
-        desk = cls()
-        desk.begins("default")
-        desk.begins("atlas")
+        node = cls()
+        node.begins("default")
+        node.begins("atlas")
         for first in range(0, count, 250):
-            desk.add(*({"id": f"t{n}", "title": f"Task {n}"} for n in range(first, min(count, first + 250))))
-        return desk
+            node.add(*({"id": f"t{n}", "title": f"Task {n}"} for n in range(first, min(count, first + 250))))
+        return node
 
     def add(self, *tasks):
         self.does("default", "TASKS_ADDED", {"tasks": list(tasks)})

@@ -18,7 +18,7 @@ from cluster.network.outbound import PeerHttpClient
 from cluster.security.caller_certificate import CallerCertificateReloader
 from cluster.telemetry.metrics import Metrics
 from cluster.telemetry.traces import TransitionTracer
-from tests.helpers.node.unreplicated_node import CHART, Desk
+from tests.helpers.node.unreplicated_node import CHART, UnreplicatedNode
 
 
 def swoosh(*words: object, **settings: Any) -> Result:
@@ -40,18 +40,18 @@ async def typed(*words: object, **settings: Any) -> Result:
 
 @asynccontextmanager
 async def port_of(
-    desk: Desk,
+    node: UnreplicatedNode,
     limits: ListenerLimits | None = None,
     routes: Iterable[web.RouteDef] = (),
     traces: TransitionTracer | None = None,
     certificate: CallerCertificateReloader | None = None,
     peers: PeerHttpClient | None = None,
 ) -> AsyncIterator[HttpListener]:
-    """The public port of a node that is only a desk, with extra routes if a test needs them."""
+    """The public port of an unreplicated node, with extra routes if a test needs them."""
     limits = limits or ListenerLimits()
-    app = build_public_app(desk, Metrics(CHART), limits, traces=traces, peers=peers)  # type: ignore[arg-type]
+    app = build_public_app(node, Metrics(CHART), limits, traces=traces, peers=peers)  # type: ignore[arg-type]
     app.router.add_routes(routes)
-    listener = HttpListener(app, desk.clock, limits)
+    listener = HttpListener(app, node.clock, limits)
     await listener.start("127.0.0.1", 0, certificate)
     try:
         yield listener
@@ -60,7 +60,7 @@ async def port_of(
 
 
 @asynccontextmanager
-async def listening(desk: Desk) -> AsyncIterator[str]:
+async def listening(node: UnreplicatedNode) -> AsyncIterator[str]:
     """The URL of such a node."""
-    async with port_of(desk) as listener:
+    async with port_of(node) as listener:
         yield f"http://127.0.0.1:{listener.port}"

@@ -17,7 +17,7 @@ from swoosh.proposal import CLUSTER
 from swoosh.read_tokens import create_read_token
 from swoosh.state import Identity
 from tests.helpers.node.invited import ADMIN
-from tests.helpers.node.unreplicated_node import KEYS, Desk, FakeShelf
+from tests.helpers.node.unreplicated_node import KEYS, FakeShelf, UnreplicatedNode
 
 OWN, OTHER, ABSENT = "atlas", "takeover", "takeoves"
 PLANTED = "acme"
@@ -38,7 +38,7 @@ def key_of(name):
     return Key.from_seed(f"team {name}".encode().ljust(32, b"."))
 
 
-class TwoTeams(Desk):
+class TwoTeams(UnreplicatedNode):
     def __init__(self, **options):
         provider = bearer_tokens.JwtProvider((bearer_tokens.build_jwt_key_from_shared_secret(JWT_SECRET),))
         tokens = bearer_tokens.parse_service_tokens(f"ci service {SERVICE_TOKEN}")

@@ -90,7 +90,7 @@ KEYS = {name: Key(name) for name in (*ROLES, "stranger")}
 
 
 @dataclass
-class Desk:
+class UnreplicatedNode:
     """The parts of a node that HTTP handlers use."""
 
     insecure: bool = False
@@ -409,14 +409,14 @@ class FakeShelf:
 class FakeRaft:
     """The visible state of consensus: n1 leads, n2 and n3 follow."""
 
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+    def __init__(self, node: UnreplicatedNode) -> None:
+        self._node = node
         self.role, self.term = Role.LEADER, 1
         self.leader: str | None = "n1"
         self.are_clocks_in_agreement, self.clock_problem, self.log_ahead_of_clock_us = True, None, 0
         self.suspended: str | None = None
         self.disk_stall_seconds: float | None = None
-        self.timeouts = AdaptiveTimeouts(RaftTiming(), desk.clock)
+        self.timeouts = AdaptiveTimeouts(RaftTiming(), node.clock)
         self.down: set[str] = set()
         self.first_index = 1
         self.retention = SimpleNamespace(list_active_leases=dict)
@@ -425,7 +425,7 @@ class FakeRaft:
 
     @property
     def applied_index(self) -> int:
-        return self._desk.machine.position.index
+        return self._node.machine.position.index
 
     @property
     def last_index(self) -> int:

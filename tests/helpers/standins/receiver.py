@@ -36,7 +36,7 @@ class Dead(BaseException):
     """Ends the receiver at this instruction."""
 
 
-class Site:
+class ReceiverHost:
     """The machine on which a receiver runs, or does not."""
 
     def __init__(self, units: int = 100) -> None:
@@ -84,7 +84,7 @@ class Way:
     """From one node to the receiver: as `OutboundGateway`."""
 
     def __init__(
-        self, site: Site, rules: OutboundRules, clock: Clock, later: Callable[[float, Callable[[], None]], Any]
+        self, site: ReceiverHost, rules: OutboundRules, clock: Clock, later: Callable[[float, Callable[[], None]], Any]
     ) -> None:
         """``later(seconds, callback)`` is a timer of the world's, which no node takes with it when it dies."""
         self._site, self._rules, self._clock, self._later = site, rules, clock, later

@@ -15,7 +15,7 @@ INVITE, JOIN = (
 )
 
 
-class Site:
+class RunnerCluster:
     """A cluster with TLS and restricted reads, its admin, and a private repository with a test."""
 
     def __init__(self, found, machine, folder):
@@ -65,4 +65,4 @@ class Site:
 
 @pytest.fixture
 def site(found, machine, tmp_path):
-    return Site(found, machine, tmp_path)
+    return RunnerCluster(found, machine, tmp_path)

@@ -6,8 +6,8 @@ import re
 import pytest
 from playwright.async_api import expect
 
-from tests.helpers.core.removal import remove_at_desk
-from tests.helpers.node.node_page import COMMIT, MARKUP, WITHOUT_POLLING, BoardDesk, serving
+from tests.helpers.core.removal import remove_on_node
+from tests.helpers.node.node_page import COMMIT, MARKUP, WITHOUT_POLLING, BoardNode, serving
 from tests.helpers.system.page import assert_accessible
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -23,8 +23,8 @@ def card(page, task):
 
 @pytest.mark.extended
 async def test_addresses(page, context):
-    desk = BoardDesk.with_tasks(1)
-    async with serving(desk, context) as url:
+    node = BoardNode.with_tasks(1)
+    async with serving(node, context) as url:
         for given, shown in {"": "#/default", "#atlas": "#/atlas/statechart", "#default": "#/default"}.items():
             await page.goto(url + given)
             await expect(page).to_have_url(url + shown)
@@ -32,17 +32,17 @@ async def test_addresses(page, context):
         await expect(page.locator("#view")).to_contain_text("swoosh task add")
         await page.goto(f"{url}#/default/%")
         await expect(page.locator("#view")).to_contain_text("There is no page at this address")
-        desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "a", "title": "A"}]})
+        node.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "a", "title": "A"}]})
         await page.goto(url)
         await expect(page).to_have_url(f"{url}#/cluster")
 
 
 @pytest.mark.extended
 async def test_a_removed_task_is_counted_and_its_page_gives_its_outcome(page, context):
-    desk = BoardDesk.with_tasks(1)
-    desk.does("default", "TASK_DROPPED", {"task": "t0", "reason": "not now"})
-    remove_at_desk(desk, "default")
-    async with serving(desk, context) as url:
+    node = BoardNode.with_tasks(1)
+    node.does("default", "TASK_DROPPED", {"task": "t0", "reason": "not now"})
+    remove_on_node(node, "default")
+    async with serving(node, context) as url:
         await page.goto(url)
         await expect(page.locator("#columns")).to_contain_text("1 of 1 finished: 1 removed")
         await expect(page.locator("#columns")).to_contain_text("No task is left")
@@ -51,26 +51,26 @@ async def test_a_removed_task_is_counted_and_its_page_gives_its_outcome(page, co
 
 
 async def test_a_change_appears_without_polling_and_disturbs_nothing(page, context):
-    desk = BoardDesk.with_tasks(50)
+    node = BoardNode.with_tasks(50)
     await page.add_init_script(WITHOUT_POLLING)
-    async with serving(desk, context) as url:
+    async with serving(node, context) as url:
         await page.goto(url)
         await column(page, "OPEN").get_by_role("button", name="Show 40 more").click()
         await card(page, "t20").get_by_text("t20").select_text()
         await card(page, "t20").get_by_role("link").focus()
         where = "[scrollY, getSelection().toString(), document.activeElement.textContent]"
         before = await page.evaluate(where)
-        desk.claim("t49")
+        node.claim("t49")
         await expect(column(page, "CLAIMED")).to_contain_text("Task 49")
         assert await page.evaluate(where) == before and before[0] > 0 and before[1:] == ["t20", "Task 20"]
 
-        desk.ask("t48", "Which one?")
+        node.ask("t48", "Which one?")
         await expect(page).to_have_title("(1) default – SWOOSH")
         await expect(page.locator("#banners")).to_be_empty()
 
 
 async def test_many_changes_are_read_together(page, context):
-    desk, held, is_released = BoardDesk.with_tasks(20), [], asyncio.Event()
+    node, held, is_released = BoardNode.with_tasks(20), [], asyncio.Event()
 
     async def hold(route):
         held.append(route)
@@ -78,7 +78,7 @@ async def test_many_changes_are_read_together(page, context):
         await route.continue_()
 
     await page.add_init_script(WITHOUT_POLLING)
-    async with serving(desk, context) as url:
+    async with serving(node, context) as url:
         async with page.expect_response("**/watch?*"):
             await page.goto(url)
         await expect(card(page, "t0")).to_be_visible()
@@ -86,7 +86,7 @@ async def test_many_changes_are_read_together(page, context):
         await page.evaluate("import('/page/api.js').then((api) => { window.api = api; })")
         for number in range(20):
             await page.evaluate("() => { window.heard = new Promise((done) => api.onChange(done)); }")
-            desk.claim(f"t{number}")
+            node.claim(f"t{number}")
             await page.evaluate("heard")
         is_released.set()
         await expect(column(page, "CLAIMED").get_by_role("heading")).to_have_text("In progress 20")
@@ -95,9 +95,9 @@ async def test_many_changes_are_read_together(page, context):
 
 @pytest.mark.extended
 async def test_a_board_of_ten_thousand_tasks_is_small_and_can_be_searched(page, context):
-    desk = BoardDesk.with_tasks(10_000)
-    desk.claim("t77", "bo")
-    async with serving(desk, context) as url:
+    node = BoardNode.with_tasks(10_000)
+    node.claim("t77", "bo")
+    async with serving(node, context) as url:
         await page.goto(url)
         await expect(column(page, "OPEN").get_by_role("heading")).to_have_text("Open 9,999")
         assert await page.locator("#view *").count() < 300
@@ -124,25 +124,25 @@ async def test_a_board_of_ten_thousand_tasks_is_small_and_can_be_searched(page, 
 
 def troubled():
     """A board with a task in each state, each kind of wait, and markup in all that users and agents write."""
-    desk = BoardDesk.with_tasks(12)
-    desk.add({"id": "markup", "title": MARKUP, "after": ["t1", "t9"]})
-    desk.ask("t1", f"Which {MARKUP}?")
+    node = BoardNode.with_tasks(12)
+    node.add({"id": "markup", "title": MARKUP, "after": ["t1", "t9"]})
+    node.ask("t1", f"Which {MARKUP}?")
     for number in range(2, 6):
-        desk.claim(f"t{number}")
-    desk.step("TASK_RETURNED", "t2", outcome="blocked", reason="no model yet", until_merges=2)
-    desk.step("TASK_RETURNED", "t3", outcome="unavailable", cause="limit", reason="try later", until_ms=2**53 - 1)
-    desk.step("TASK_RETURNED", "t4", outcome="interrupted", cause="sleep", reason="the lid was closed")
-    desk.step("TASK_RENEWED", "t5", lease_ms=600_000, note=MARKUP)
-    desk.accept("t6")
-    desk.step("TASK_REOPENED", "t6", "operator", commit=COMMIT, conflict=True, reason="in parser.py")
-    desk.accept("t7")
-    desk.submit("t8", holds=["a likely secret"])
-    desk.merge("t9")
-    desk.merges_and_does_again("t10", "6" * 40)
-    desk.step("TASK_DROPPED", "t11", "operator", reason="not needed")
-    desk.break_target(f"FAILED {MARKUP}")
-    desk.does("default", "CHECK_STARTED", {"purpose": "batch", "tasks": ["t7"], "timeout_ms": 600_000})
-    return desk
+        node.claim(f"t{number}")
+    node.step("TASK_RETURNED", "t2", outcome="blocked", reason="no model yet", until_merges=2)
+    node.step("TASK_RETURNED", "t3", outcome="unavailable", cause="limit", reason="try later", until_ms=2**53 - 1)
+    node.step("TASK_RETURNED", "t4", outcome="interrupted", cause="sleep", reason="the lid was closed")
+    node.step("TASK_RENEWED", "t5", lease_ms=600_000, note=MARKUP)
+    node.accept("t6")
+    node.step("TASK_REOPENED", "t6", "operator", commit=COMMIT, conflict=True, reason="in parser.py")
+    node.accept("t7")
+    node.submit("t8", holds=["a likely secret"])
+    node.merge("t9")
+    node.merges_and_does_again("t10", "6" * 40)
+    node.step("TASK_DROPPED", "t11", "operator", reason="not needed")
+    node.break_target(f"FAILED {MARKUP}")
+    node.does("default", "CHECK_STARTED", {"purpose": "batch", "tasks": ["t7"], "timeout_ms": 600_000})
+    return node
 
 
 async def test_a_troubled_board_says_why_each_task_waits_and_what_to_type(page, context):

@@ -8,7 +8,7 @@ from cluster.agents.page.context import PageContext
 from cluster.agents.page.operator_page import serve_operator_page
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
-from tests.helpers.node.council_node import CouncilDesk
+from tests.helpers.node.council_node import CouncilNode
 from tests.helpers.node.node_page import MARKUP, serving
 from tests.helpers.node.unreplicated_node import KEYS
 from tests.helpers.system.page import assert_accessible
@@ -17,12 +17,12 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
 async def test_an_operator_judges_the_tasks_of_a_council(context, page, watch):
-    desk = CouncilDesk.seated()
-    desk.lock("lexer", "parser")
-    desk.work(MARKUP)
-    desk.open_review()
+    node = CouncilNode.seated()
+    node.lock("lexer", "parser")
+    node.work(MARKUP)
+    node.open_review()
     watch.expect("status of 409")
-    async with serving(desk, context) as url, Client(url, key=Key(KEYS["operator"].private)) as client:
+    async with serving(node, context) as url, Client(url, key=Key(KEYS["operator"].private)) as client:
         await page.goto(f"{url}#/atlas")
         await page.get_by_role("link", name="Show the council's tasks").click()
         await expect(page.locator("#waits")).to_contain_text("which no member has begun to review (from: operator)")
@@ -41,13 +41,13 @@ async def test_an_operator_judges_the_tasks_of_a_council(context, page, watch):
             await lexer.get_by_role("button", name="Approve").click()
             await expect(lexer).to_contain_text("operator approves")
 
-            desk.clock.move_to("work")
-            desk.clock.ms += 29_900
+            node.clock.move_to("work")
+            node.clock.ms += 29_900
             await parser.get_by_role("button", name="Reject").click()
             await page.get_by_label("What should change?").fill("No tests.")
             await page.get_by_role("dialog").get_by_role("button", name="Reject").click()
             await expect(parser).to_contain_text("is sent when the review window opens")
-            assert not desk.regions.execution.tasks["parser"].verdicts
-            desk.clock.move_to("review")
+            assert not node.regions.execution.tasks["parser"].verdicts
+            node.clock.move_to("review")
             await expect(parser).to_contain_text("operator rejects: No tests.")
             await page.close()

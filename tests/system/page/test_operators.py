@@ -11,8 +11,8 @@ from playwright.async_api import expect
 from swoosh import state
 from swoosh.client import Accepted, Board, Draft, Refused
 from swoosh.machine import Applied, Machine, Position
-from tests.helpers.node.node_page import MARKUP, SET_HIDDEN, WITHOUT_POLLING, BoardDesk, serving
-from tests.helpers.node.unreplicated_node import CHART, Desk
+from tests.helpers.node.node_page import MARKUP, SET_HIDDEN, WITHOUT_POLLING, BoardNode, serving
+from tests.helpers.node.unreplicated_node import CHART, UnreplicatedNode
 from tests.helpers.system.page import accepted, assert_accessible
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -202,7 +202,7 @@ async def test_with_read_tokens_the_page_shows_nothing_without_one(page, context
     watch.expect("status of 401")
     addresses = []
     page.on("request", lambda request: addresses.append(request.url))
-    async with serving(Desk(read_tokens=("sesame",)), context) as url:
+    async with serving(UnreplicatedNode(read_tokens=("sesame",)), context) as url:
         await page.goto(url)
         await page.get_by_label("Token").fill("wrong")
         await page.keyboard.press("Enter")
@@ -217,16 +217,16 @@ async def test_with_read_tokens_the_page_shows_nothing_without_one(page, context
 
 
 async def test_elections_a_change_of_members_and_what_ends_soon(page, context):
-    desk, day = Desk(), 86_400
-    now = desk.clock.wall_us() // 1_000_000
+    node, day = UnreplicatedNode(), 86_400
+    now = node.clock.wall_us() // 1_000_000
     for term, leader in ((3, "n2"), (4, None), (5, "n1")):
-        desk.elections.record_leader(term, leader)
+        node.elections.record_leader(term, leader)
     change = {"stage": "catching_up", "members": ["n1", "n2", "n4"], "adding": ["n4"], "removing": ["n3"]}
     change["waiting_for"] = {"n4": f"cannot be reached: {MARKUP}"}
     license = {"id": "ours", "status": "active", "valid_until": now + 10 * day + 600, "grace_until": now + 11 * day}
-    desk.member_change.build_status, desk.license.describe_license = lambda: change, lambda: license
-    desk.caller_certificate = SimpleNamespace(expires_at=now + 20 * day + 600)
-    async with serving(desk, context) as url:
+    node.member_change.build_status, node.license.describe_license = lambda: change, lambda: license
+    node.caller_certificate = SimpleNamespace(expires_at=now + 20 * day + 600)
+    async with serving(node, context) as url:
         await page.goto(f"{url}#/cluster")
         elections = [re.compile(r"Term 5: n1 was elected.*\d\d:\d\d"), re.compile("Term 3: n2 was elected.*unknown")]
         await expect(page.locator("#elections li")).to_have_text(elections)
@@ -244,14 +244,16 @@ async def test_elections_a_change_of_members_and_what_ends_soon(page, context):
 
 async def test_a_cold_node_says_why(page, context, watch):
     watch.expect("status of 503")
-    async with serving(Desk(has_caught_up=False, unready_reasons=["the log is being replayed"]), context) as url:
+    async with serving(
+        UnreplicatedNode(has_caught_up=False, unready_reasons=["the log is being replayed"]), context
+    ) as url:
         await page.goto(url)
         await shows(page, "#verdict", "This node is catching up: the log is being replayed")
 
 
 async def test_only_a_node_that_does_not_answer_is_called_silent(page, context, watch):
     watch.expect("ERR_FAILED", "status of 503")
-    async with serving(Desk(), context) as url:
+    async with serving(UnreplicatedNode(), context) as url:
         await page.clock.install()
         await page.goto(url)
         await shows(page, "#connection", "Live")
@@ -267,14 +269,14 @@ async def test_only_a_node_that_does_not_answer_is_called_silent(page, context, 
 
 async def test_projects_that_could_not_be_read_are_read_again(page, context, watch):
     watch.expect("ERR_FAILED")
-    desk = Desk()
-    async with serving(desk, context) as url:
+    node = UnreplicatedNode()
+    async with serving(node, context) as url:
         await page.clock.install()
         await page.goto(url)
         await shows(page, "#connection", "Live")
         await page.route("**/projects?*", lambda route: route.abort(), times=1)
         async with page.expect_event("requestfailed"):
-            desk.begins("later")
+            node.begins("later")
             await page.clock.fast_forward(5_000)
         await page.clock.fast_forward(5_000)
         await shows(page, "#projects", "later")
@@ -282,7 +284,7 @@ async def test_projects_that_could_not_be_read_are_read_again(page, context, wat
 
 async def test_a_project_is_not_shown_below_the_name_of_another(page, context, watch):
     watch.expect("ERR_FAILED")
-    async with serving(BoardDesk.with_tasks(2), context) as url:
+    async with serving(BoardNode.with_tasks(2), context) as url:
         await page.goto(f"{url}#/default/statechart")
         await shows(page, "#tasks", "Task 1")
         await page.route(re.compile("project=atlas"), lambda route: route.abort())
@@ -304,20 +306,20 @@ async def test_a_project_is_not_shown_below_the_name_of_another(page, context, w
 @pytest.mark.extended
 async def test_thousands_of_projects_scroll(page, context):
     """The list is read on while somebody scrolls, down to the last project."""
-    desk = Desk()
-    first = desk.machine.project("default")
+    node = UnreplicatedNode()
+    first = node.machine.project("default")
     ids = ("2048-game", *(f"p{number:04}" for number in range(1, PROJECTS)))
     many = (msgspec.structs.replace(first, id=name) for name in ids)
     stored = tuple(row for each in many for row in state.iter_changed_rows(None, each))
-    desk.store.commit_applied_entry(Applied(Position(2, 1, 1), rows=stored))
-    desk.machine = Machine(CHART, desk.cluster_id, desk.store)
+    node.store.commit_applied_entry(Applied(Position(2, 1, 1), rows=stored))
+    node.machine = Machine(CHART, node.cluster_id, node.store)
     scroll = """(list) => new Promise((done) => {
       const before = list.children.length;
       const seen = new MutationObserver(() => list.children.length > before && done(seen.disconnect()));
       seen.observe(list, { childList: true });
       list.scrollTop = list.scrollHeight;
     })"""
-    async with serving(desk, context) as url:
+    async with serving(node, context) as url:
         await page.goto(url)
         await shows(page, "#projects [role=status]", f"{PROJECTS + 1:,} projects")
         rows = "document.querySelectorAll('#projects li').length"
@@ -329,13 +331,13 @@ async def test_thousands_of_projects_scroll(page, context):
 
 @pytest.mark.extended
 async def test_an_erased_project_says_who_erased_it(page, context):
-    desk = BoardDesk.with_tasks(0)
-    desk.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "t", "title": "A password"}]})
-    async with serving(desk, context) as url:
+    node = BoardNode.with_tasks(0)
+    node.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "t", "title": "A password"}]})
+    async with serving(node, context) as url:
         await page.goto(f"{url}#/atlas")
         await shows(page, ".board", "A password")
-        desk.does("atlas", "PROJECT_CLOSED", {"reason": "done"})
-        desk.does("atlas", "PROJECT_ERASED", {}, "admin")
+        node.does("atlas", "PROJECT_CLOSED", {"reason": "done"})
+        node.does("atlas", "PROJECT_ERASED", {}, "admin")
         await shows(page, ".board", "This project was erased by admin")
         await go(page, "/atlas/statechart")
         await shows(page, "#standing", "erased")
@@ -344,11 +346,11 @@ async def test_an_erased_project_says_who_erased_it(page, context):
 
 @pytest.mark.extended
 async def test_the_statechart_shows_a_project_whose_oldest_steps_were_removed(page, context):
-    desk = BoardDesk.with_tasks(1)
-    async with serving(desk, context) as url:
+    node = BoardNode.with_tasks(1)
+    async with serving(node, context) as url:
         await page.goto(f"{url}#/default/statechart")
         await shows(page, "#history", "TASKS_ADDED")
         await expect(page.locator("#removed-steps")).to_be_empty()
-        desk.removes("default", 2)
+        node.removes("default", 2)
         await shows(page, "#history", "Steps before number 3 were removed.")
         await expect(page.locator("#past input")).to_have_attribute("min", "3")

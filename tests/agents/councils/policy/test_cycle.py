@@ -13,7 +13,7 @@ from cluster.agents.councils.policy.cycle import (
 from cluster.agents.policy.scheduling import members, scheduler
 from swoosh import limits, submission, wal
 from swoosh.state import DEFAULT_PHASE_DURATION_MS, DeliveredWork
-from tests.helpers.core.board_council import BoardCouncilStory, commit_of, story_with
+from tests.helpers.core.board_council import SoloCouncil, commit_of, story_with
 
 TO_REVERB = ["CYCLE_REVIEW_OPENED", "CYCLE_WORK_ACCEPTED"]
 
@@ -24,7 +24,7 @@ def finish(story, name, author="bob", reviewer="alice"):
 
 
 def test_a_project_without_tasks_is_prepared_and_then_rests():
-    story = BoardCouncilStory()
+    story = SoloCouncil()
     assert story.decide(is_content_current=False) == TakeIngestionStep()
     steps = ["ENVIRONMENT_TRIAL_RECORDED", "COUNCIL_TOOLING_SYNCED", "ENVIRONMENT_HEALTHY", "EXECUTION_BEGUN"]
     assert story.advance() == steps
@@ -212,7 +212,7 @@ def test_a_replacement_ends_the_cycle_and_loses_nothing():
 
 
 def test_a_failed_setup_is_tried_again_only_when_that_may_help():
-    story = BoardCouncilStory()
+    story = SoloCouncil()
     story.add("brief", goal=True)
     story.does("pam", "ENVIRONMENT_TRIAL_RECORDED", passed=False, output="no network")
     assert story.decide() == WaitForBoardChange("a setup that works", SETUP_RETRY_MS / 1000)
@@ -227,7 +227,7 @@ def test_a_failed_setup_is_tried_again_only_when_that_may_help():
 
 @pytest.mark.slow
 def test_a_full_plan_takes_the_most_urgent_tasks_and_is_accepted_in_one_step():
-    story = BoardCouncilStory()
+    story = SoloCouncil()
     story.does("op", "TASKS_CONFIGURED", approvals=0)
     story.does("op", "TASKS_ADDED", tasks=[{"id": f"t{n}", "title": "T"} for n in range(limits.PLANNED_TASKS_MAX)])
     story.add("urgent", priority=0)

@@ -7,7 +7,7 @@ from cluster.agents.councils.policy.seats import (
     SeatHeldOrClaimed,
     decide_seat_action,
 )
-from tests.helpers.core.board_council import BoardCouncilStory
+from tests.helpers.core.board_council import SoloCouncil
 
 
 def choose(story, name, role=None):
@@ -22,7 +22,7 @@ def take_seat(story, name, role=None):
 
 
 def test_required_roles_are_claimed_first_and_an_optional_one_also_after_the_election():
-    story = BoardCouncilStory(seats={"lead": "alice"}, roles=("lead", "build"), optional=("docs",))
+    story = SoloCouncil(seats={"lead": "alice"}, roles=("lead", "build"), optional=("docs",))
     assert isinstance(choose(story, "bob", "lead"), NoSeatAvailable)
     assert "lead, build, docs" in choose(story, "bob", "boss").reason
     take_seat(story, "bob")
@@ -33,7 +33,7 @@ def test_required_roles_are_claimed_first_and_an_optional_one_also_after_the_ele
 
 
 def test_a_seat_is_offered_once_its_members_report_has_expired():
-    story = BoardCouncilStory()
+    story = SoloCouncil()
     story.solo.fact("agent", story.solo.principals["bob"], {"name": "bob"}, expires_at=story.solo.now_ms + 180_000)
     story.announce("bob", lease_ms=0)
     assert isinstance(choose(story, "dave"), NoSeatAvailable), "a member that has just left may come back"
@@ -44,13 +44,13 @@ def test_a_seat_is_offered_once_its_members_report_has_expired():
 
 
 def test_an_ejected_member_does_not_claim_its_role_again():
-    story = BoardCouncilStory()
+    story = SoloCouncil()
     story.does("op", "COUNCIL_MEMBER_EJECTED", role="build", reason="it breaks the tests")
     assert "took the role build" in choose(story, "bob", "build").reason
     take_seat(story, "dave")
 
 
 def test_a_council_with_its_own_electors_offers_no_seat():
-    story = BoardCouncilStory(formed=False)
+    story = SoloCouncil(formed=False)
     story.announce("bob", lease_ms=0)
     assert isinstance(choose(story, "dave"), NoSeatAvailable)

@@ -19,7 +19,7 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.regions.board.fields import check_task_ids
 from swoosh.state import BoardTask, ProposedTask, TaskRules
 from tests.helpers.common.secrets import A20
-from tests.helpers.core.board_council import BoardCouncilStory
+from tests.helpers.core.board_council import SoloCouncil
 
 BOARD = BoardSnapshot(TaskRules(), {"lexer": BoardTask("Lexer")})
 SECRET = f"ghp_{A20}{A20[:16]}"
@@ -47,7 +47,7 @@ def test_a_task_may_be_for_a_role_that_a_member_holds():
     def read_for(role, board):
         return parse_agent_proposal(json.dumps({"tasks": [task("parser", role=role)]}).encode(), board, ())
 
-    board = BoardCouncilStory().board
+    board = SoloCouncil().board
     tasks, faults = read_for("build", board)
     assert (tasks[0].labels, faults) == (("role:build",), [])
     assert json.loads(format_proposal_json(tasks))["tasks"][0]["role"] == "build"
@@ -58,7 +58,7 @@ def test_a_task_may_be_for_a_role_that_a_member_holds():
 
 
 def test_projects_that_may_share_a_repository_get_different_ids_for_the_same_plan():
-    council = replace(BoardCouncilStory().board.council, may_share_repository=True)
+    council = replace(SoloCouncil().board.council, may_share_repository=True)
     board = BoardSnapshot(*BOARD, council)
     plan = json.dumps([task("parser", after=["lexer"]), task("x" * 64, after=["parser"])]).encode()
     first, second = (parse_agent_proposal(plan, board, (), project) for project in ("ada.atlas-1", "ada.atlas-2"))

@@ -17,52 +17,53 @@ from cluster.agents.policy.plans.sync_steps import (
 from swoosh import canonical, limits
 from swoosh.state import TASK_ORDER_SPACING
 from swoosh.task_ids import derive_task_id
-from tests.helpers.agents.plan_sync import DONE, Desk, desk, empty, item, plan_of
+from tests.helpers.agents.plan_sync import DONE, PlanCheckout, checkout, empty, item, plan_of
 from tests.helpers.agents.transcripts import GITHUB_TOKEN
 
-__all__ = ["desk", "empty"]
+__all__ = ["checkout", "empty"]
 
 BEGUN = ("CLAIMED", "DONE", "ACCEPTED", "MERGED")
 
 
-def test_ticked_and_removed_items_are_dropped_until_they_come_back(desk):
-    desk.sync("Walrus", "Heron", "Otter")
-    desk.story.does("op", "TASK_DROPPED", task="otter", reason="not now")
-    desk.sync(item("Walrus", state=DONE), "Otter")
-    assert set(desk.states.values()) == {"DROPPED"}
-    assert desk.tasks["walrus"].note == "it was ticked off in PLAN.md"
-    desk.sync("Walrus", "Heron", "Otter")
-    assert desk.states == {"walrus": "OPEN", "heron": "OPEN", "otter": "DROPPED"}
+def test_ticked_and_removed_items_are_dropped_until_they_come_back(checkout):
+    checkout.sync("Walrus", "Heron", "Otter")
+    checkout.story.does("op", "TASK_DROPPED", task="otter", reason="not now")
+    checkout.sync(item("Walrus", state=DONE), "Otter")
+    assert set(checkout.states.values()) == {"DROPPED"}
+    assert checkout.tasks["walrus"].note == "it was ticked off in PLAN.md"
+    checkout.sync("Walrus", "Heron", "Otter")
+    assert checkout.states == {"walrus": "OPEN", "heron": "OPEN", "otter": "DROPPED"}
 
 
 @pytest.mark.parametrize("is_merged", [False, True])
-def test_a_person_may_retry_what_the_file_no_longer_asks_for(desk, is_merged):
-    desk.sync("Walrus", "Heron")
+def test_a_person_may_retry_what_the_file_no_longer_asks_for(checkout, is_merged):
+    checkout.sync("Walrus", "Heron")
     if is_merged:
-        desk.merge("walrus")
-    desk.sync("Heron")
-    desk.story.does("op", "TASK_REOPENED", task="walrus", reason="after all")
-    desk.sync("Heron")
-    assert desk.states["walrus"] == "OPEN"
+        checkout.merge("walrus")
+    checkout.sync("Heron")
+    checkout.story.does("op", "TASK_REOPENED", task="walrus", reason="after all")
+    checkout.sync("Heron")
+    assert checkout.states["walrus"] == "OPEN"
 
 
-def test_an_edit_stays_until_the_file_changes_the_same_field(desk):
-    desk.sync(item("Paint it", id="paint", text="Red."))
-    desk.story.does("op", "TASK_EDITED", task="paint", title="Paint it well", text="Pink.")
-    desk.sync("Sand", item("Paint it", "sand", id="paint", text="Blue.", priority=0))
-    paint = desk.tasks["paint"]
+def test_an_edit_stays_until_the_file_changes_the_same_field(checkout):
+    checkout.sync(item("Paint it", id="paint", text="Red."))
+    checkout.story.does("op", "TASK_EDITED", task="paint", title="Paint it well", text="Pink.")
+    checkout.sync("Sand", item("Paint it", "sand", id="paint", text="Blue.", priority=0))
+    paint = checkout.tasks["paint"]
     assert (paint.title, paint.text, paint.after, paint.priority) == ("Paint it well", "Blue.", ("sand",), 0)
 
 
-def test_a_reworded_item_stays_its_task(desk):
-    desk.sync("Write the parsr", item("Describe it", "write-the-parsr"))
+def test_a_reworded_item_stays_its_task(checkout):
+    checkout.sync("Write the parsr", item("Describe it", "write-the-parsr"))
     for title in ("Write the parser", "Write the parser for TOML"):
-        sync = desk.sync(title, item("Describe it", derive_task_id(title)))
+        sync = checkout.sync(title, item("Describe it", derive_task_id(title)))
         assert (
-            sync.changes[SyncChangeKind.CHANGED] == ["write-the-parsr"] and desk.tasks["write-the-parsr"].title == title
+            sync.changes[SyncChangeKind.CHANGED] == ["write-the-parsr"]
+            and checkout.tasks["write-the-parsr"].title == title
         )
-    desk.sync("Write the parser for TOML", "Write the parsr", "Describe it")
-    assert list(desk.states) == ["write-the-parsr", "describe-it", "write-the-parsr-2"]
+    checkout.sync("Write the parser for TOML", "Write the parsr", "Describe it")
+    assert list(checkout.states) == ["write-the-parsr", "describe-it", "write-the-parsr-2"]
 
 
 @pytest.mark.parametrize(
@@ -73,38 +74,38 @@ def test_a_reworded_item_stays_its_task(desk):
         (["Write the parser"], ["Write the parser for TOML", "Write the parser for YAML"]),
     ],
 )
-def test_what_is_not_clearly_a_rewording_is_another_task(desk, old, new):
-    desk.sync(*old)
-    sync = desk.sync(*new)
+def test_what_is_not_clearly_a_rewording_is_another_task(checkout, old, new):
+    checkout.sync(*old)
+    sync = checkout.sync(*new)
     assert (len(sync.changes[SyncChangeKind.DROPPED]), len(sync.changes[SyncChangeKind.ADDED])) == (len(old), len(new))
 
 
-def test_merged_work_is_not_repeated_for_a_typo_nor_taken_for_new_work(desk):
-    desk.sync("Write the parsr", "Read JSON files")
-    desk.merge("write-the-parsr")
-    desk.merge("read-json-files")
-    sync = desk.sync("Write the parser", "Read JSON files with comments")
+def test_merged_work_is_not_repeated_for_a_typo_nor_taken_for_new_work(checkout):
+    checkout.sync("Write the parsr", "Read JSON files")
+    checkout.merge("write-the-parsr")
+    checkout.merge("read-json-files")
+    sync = checkout.sync("Write the parser", "Read JSON files with comments")
     assert sync.changes[SyncChangeKind.ADDED] == ["read-json-files-with-comments"]
     assert "write-the-parsr has another title in PLAN.md, but is merged already" in sync.notices[0].text
 
 
-def test_a_renumbered_list_keeps_its_tasks(desk):
+def test_a_renumbered_list_keeps_its_tasks(checkout):
     def numbered(*titles):
         return [item(title, *[f"t{n}"] * bool(n), id=f"t{n + 1}") for n, title in enumerate(titles)]
 
-    desk.sync(*numbered("Cart", "Checkout"))
-    desk.merge("t1")
-    assert desk.sync(*numbered("Cart", "Prices", "Checkout")).changes[SyncChangeKind.ADDED] == ["t2-2"]
-    assert (desk.tasks["t2"].title, desk.tasks["t2"].after) == ("Checkout", ("t2-2",))
-    sync = desk.sync(*numbered("Checkout"))
-    assert not sync.notices and desk.states == {"t1": "MERGED", "t2": "OPEN", "t2-2": "DROPPED"}
+    checkout.sync(*numbered("Cart", "Checkout"))
+    checkout.merge("t1")
+    assert checkout.sync(*numbered("Cart", "Prices", "Checkout")).changes[SyncChangeKind.ADDED] == ["t2-2"]
+    assert (checkout.tasks["t2"].title, checkout.tasks["t2"].after) == ("Checkout", ("t2-2",))
+    sync = checkout.sync(*numbered("Checkout"))
+    assert not sync.notices and checkout.states == {"t1": "MERGED", "t2": "OPEN", "t2-2": "DROPPED"}
 
 
-def test_another_id_has_finished_work_done_again(desk):
-    desk.sync("Update")
-    desk.merge("update")
-    assert "already on the board: update (MERGED)" in desk.sync("Update").remarks[0]
-    assert desk.sync(item("Update", id="again")).changes[SyncChangeKind.ADDED] == ["again"]
+def test_another_id_has_finished_work_done_again(checkout):
+    checkout.sync("Update")
+    checkout.merge("update")
+    assert "already on the board: update (MERGED)" in checkout.sync("Update").remarks[0]
+    assert checkout.sync(item("Update", id="again")).changes[SyncChangeKind.ADDED] == ["again"]
 
 
 @pytest.mark.parametrize(
@@ -116,92 +117,98 @@ def test_another_id_has_finished_work_done_again(desk):
         (["Walrus", item("Use", "walrus")], False),
     ],
 )
-def test_a_task_that_goes_on_without_the_work_of_a_dropped_one_is_named(desk, edited, is_named):
-    desk.sync("Parser", item("Use", "parser"))
-    assert ("The tasks after parser go on" in str(desk.sync(*edited).remarks)) == is_named
+def test_a_task_that_goes_on_without_the_work_of_a_dropped_one_is_named(checkout, edited, is_named):
+    checkout.sync("Parser", item("Use", "parser"))
+    assert ("The tasks after parser go on" in str(checkout.sync(*edited).remarks)) == is_named
 
 
-def test_begun_work_follows_when_it_is_open_again(desk):
-    desk.sync(item("Paint it red", id="paint"), "Walrus", "Stay")
-    assert desk.claim("paint") and desk.claim("walrus")
+def test_begun_work_follows_when_it_is_open_again(checkout):
+    checkout.sync(item("Paint it red", id="paint"), "Walrus", "Stay")
+    assert checkout.claim("paint") and checkout.claim("walrus")
     edited = item("Paint it blue", id="paint"), "Stay"
-    sync = desk.sync(*edited)
+    sync = checkout.sync(*edited)
     assert [each.command for each in sync.notices] == ["swoosh task release paint", "swoosh task drop walrus"]
-    assert desk.tasks["paint"].title == "Paint it red" and desk.states["walrus"] == "CLAIMED"
+    assert checkout.tasks["paint"].title == "Paint it red" and checkout.states["walrus"] == "CLAIMED"
     for name in sync.waiting:
-        desk.story.does("alice", "TASK_RETURNED", task=name, reason="no")
-    assert not desk.sync(*edited).notices
-    assert desk.tasks["paint"].title == "Paint it blue" and desk.states["walrus"] == "DROPPED"
+        checkout.story.does("alice", "TASK_RETURNED", task=name, reason="no")
+    assert not checkout.sync(*edited).notices
+    assert checkout.tasks["paint"].title == "Paint it blue" and checkout.states["walrus"] == "DROPPED"
 
 
-def test_what_an_agent_needs_stays_unless_the_plan_says_the_opposite(desk):
-    desk.sync("A", "B", "C")
-    desk.claim("a")
-    desk.block("a", "b")
-    desk.sync(item("A", "c"), "B", "C")
-    assert desk.tasks["a"].after == ("c", "b")
-    desk.sync("A", "B", "C")
-    assert desk.tasks["a"].after == ("b",)
-    desk.sync("A", item("B", "a"), "C")
-    assert (desk.tasks["a"].after, desk.tasks["b"].after) == ((), ("a",))
+def test_what_an_agent_needs_stays_unless_the_plan_says_the_opposite(checkout):
+    checkout.sync("A", "B", "C")
+    checkout.claim("a")
+    checkout.block("a", "b")
+    checkout.sync(item("A", "c"), "B", "C")
+    assert checkout.tasks["a"].after == ("c", "b")
+    checkout.sync("A", "B", "C")
+    assert checkout.tasks["a"].after == ("b",)
+    checkout.sync("A", item("B", "a"), "C")
+    assert (checkout.tasks["a"].after, checkout.tasks["b"].after) == ((), ("a",))
 
 
-def test_tasks_that_follow_no_file_are_adopted_but_never_dropped_unseen(desk):
-    for step in decide_add_only_sync([plan_of(["Old form", "Ticked", "Removed", "Add a licence"])], desk.tasks).steps:
-        desk.take(step)
-    sync = desk.sync(item("New form", id="t001", former_id="old-form"), item("Ticked", state=DONE), "Add a license")
-    assert set(desk.states.values()) == {"OPEN"} and sync.changes[SyncChangeKind.ADDED] == ["add-a-license"]
-    assert desk.tasks["old-form"].title == "New form"
+def test_tasks_that_follow_no_file_are_adopted_but_never_dropped_unseen(checkout):
+    for step in decide_add_only_sync(
+        [plan_of(["Old form", "Ticked", "Removed", "Add a licence"])], checkout.tasks
+    ).steps:
+        checkout.take(step)
+    sync = checkout.sync(item("New form", id="t001", former_id="old-form"), item("Ticked", state=DONE), "Add a license")
+    assert set(checkout.states.values()) == {"OPEN"} and sync.changes[SyncChangeKind.ADDED] == ["add-a-license"]
+    assert checkout.tasks["old-form"].title == "New form"
     assert "add-a-license looks like add-a-licence" in sync.remarks[0] and ": ticked." in sync.remarks[1]
-    assert desk.sync("Add a license").changes[SyncChangeKind.DROPPED] == ["old-form"]
+    assert checkout.sync("Add a license").changes[SyncChangeKind.DROPPED] == ["old-form"]
 
 
-def test_another_plan_takes_nothing_from_the_first(desk):
-    desk.sync(item("Cart", id="t1"), "Heron")
-    desk.sync(item("Blog", id="t1"), item("Posts", "t1"), file="other.md")
-    assert set(desk.states.values()) == {"OPEN"}
-    assert (desk.tasks["t1"].title, desk.tasks["t1-2"].title, desk.tasks["posts"].after) == ("Cart", "Blog", ("t1-2",))
+def test_another_plan_takes_nothing_from_the_first(checkout):
+    checkout.sync(item("Cart", id="t1"), "Heron")
+    checkout.sync(item("Blog", id="t1"), item("Posts", "t1"), file="other.md")
+    assert set(checkout.states.values()) == {"OPEN"}
+    assert (checkout.tasks["t1"].title, checkout.tasks["t1-2"].title, checkout.tasks["posts"].after) == (
+        "Cart",
+        "Blog",
+        ("t1-2",),
+    )
 
 
-def test_an_item_that_is_reworded_while_its_file_is_renamed_stays_its_task(desk):
-    desk.sync("Otter", "Heron", item("Paint it red", id="paint"))
-    sync = desk.sync("Otter", "Heron", item("Use blue", id="paint"), file="NEXT.md")
-    assert not sync.changes[SyncChangeKind.ADDED] and desk.tasks["paint"].title == "Use blue"
+def test_an_item_that_is_reworded_while_its_file_is_renamed_stays_its_task(checkout):
+    checkout.sync("Otter", "Heron", item("Paint it red", id="paint"))
+    sync = checkout.sync("Otter", "Heron", item("Use blue", id="paint"), file="NEXT.md")
+    assert not sync.changes[SyncChangeKind.ADDED] and checkout.tasks["paint"].title == "Use blue"
 
 
-def test_a_file_that_has_lost_its_end_drops_nothing_until_it_is_confirmed(desk):
-    desk.sync("A", "B", "C", "D")
-    (notice,) = desk.sync("A", "B", unconfirmed=["PLAN.md"]).notices
-    assert "may be cut off" in notice.text and set(desk.states.values()) == {"OPEN"}
-    assert desk.decide("A", "B", "C", unconfirmed=["PLAN.md"]).changes[SyncChangeKind.DROPPED] == ["d"]
-    assert desk.decide("A", "D", unconfirmed=["PLAN.md"]).changes[SyncChangeKind.DROPPED] == ["b", "c"]
-    assert desk.sync("A", "B").changes[SyncChangeKind.DROPPED] == ["c", "d"]
+def test_a_file_that_has_lost_its_end_drops_nothing_until_it_is_confirmed(checkout):
+    checkout.sync("A", "B", "C", "D")
+    (notice,) = checkout.sync("A", "B", unconfirmed=["PLAN.md"]).notices
+    assert "may be cut off" in notice.text and set(checkout.states.values()) == {"OPEN"}
+    assert checkout.decide("A", "B", "C", unconfirmed=["PLAN.md"]).changes[SyncChangeKind.DROPPED] == ["d"]
+    assert checkout.decide("A", "D", unconfirmed=["PLAN.md"]).changes[SyncChangeKind.DROPPED] == ["b", "c"]
+    assert checkout.sync("A", "B").changes[SyncChangeKind.DROPPED] == ["c", "d"]
 
 
-def test_an_older_copy_changes_only_what_its_user_changes(desk):
-    colleague, old = Desk(desk.story, "bo"), [item("Paint it red", id="paint"), "Walrus", "Heron", "Stay"]
-    desk.sync(*old)
+def test_an_older_copy_changes_only_what_its_user_changes(checkout):
+    colleague, old = PlanCheckout(checkout.story, "bo"), [item("Paint it red", id="paint"), "Walrus", "Heron", "Stay"]
+    checkout.sync(*old)
     new = ["Stay", "Otter", item("Paint it blue", id="paint"), item("Walrus", state=DONE), "Heron"]
-    desk.sync(*new)
+    checkout.sync(*new)
     sync = colleague.sync(*old)
     assert not sync.steps and "another checkout, which differs from yours: paint, walrus, otter" in sync.remarks[-1]
     edited = [item("Paint it red", id="paint", priority=0), "Walrus", "Stay"]
     colleague.sync(*edited)
-    assert (desk.tasks["paint"].title, desk.tasks["paint"].priority) == ("Paint it blue", 0)
-    assert [name for name, state in desk.states.items() if state == "OPEN"] == ["paint", "stay", "otter"]
-    assert not desk.sync(*new).steps and not colleague.sync(*edited).steps
+    assert (checkout.tasks["paint"].title, checkout.tasks["paint"].priority) == ("Paint it blue", 0)
+    assert [name for name, state in checkout.states.items() if state == "OPEN"] == ["paint", "stay", "otter"]
+    assert not checkout.sync(*new).steps and not colleague.sync(*edited).steps
 
 
-def test_a_secret_is_refused_before_it_can_quarantine_the_project(desk):
+def test_a_secret_is_refused_before_it_can_quarantine_the_project(checkout):
     with pytest.raises(PlanError, match=r"PLAN.md:1: deploy seems to contain a secret") as refused:
-        desk.decide("Stay", item("Deploy", text=f"Use {GITHUB_TOKEN}"))
+        checkout.decide("Stay", item("Deploy", text=f"Use {GITHUB_TOKEN}"))
     assert GITHUB_TOKEN not in str(refused.value)
 
 
-def test_moving_one_item_revises_one_task(desk):
-    desk.sync(*"ABCDEF")
-    assert desk.sync(*"FABCDE").changes[SyncChangeKind.MOVED] == ["f"]
-    assert desk.sync(*"FBCDAE").changes[SyncChangeKind.MOVED] == ["a"]
+def test_moving_one_item_revises_one_task(checkout):
+    checkout.sync(*"ABCDEF")
+    assert checkout.sync(*"FABCDE").changes[SyncChangeKind.MOVED] == ["f"]
+    assert checkout.sync(*"FBCDAE").changes[SyncChangeKind.MOVED] == ["a"]
 
 
 @pytest.mark.slow
@@ -250,39 +257,39 @@ def plans(draw):
 EVENTS = st.lists(st.tuples(st.sampled_from(["claim", "block", "merge", "release", "drop"]), NAMES, NAMES), max_size=4)
 
 
-def happen(desk, what, name, other):
+def happen(checkout, what, name, other):
     if what in ("claim", "block"):
-        desk.claim(name)
+        checkout.claim(name)
     if what == "block":
-        desk.block(name, other)
+        checkout.block(name, other)
     elif what == "merge":
-        desk.merge(name)
+        checkout.merge(name)
     elif what in ("release", "drop"):
-        desk.story.tries("op", "TASK_RETURNED" if what == "release" else "TASK_DROPPED", name, reason="by hand")
+        checkout.story.tries("op", "TASK_RETURNED" if what == "release" else "TASK_DROPPED", name, reason="by hand")
 
 
 @pytest.mark.extended
 @settings(max_examples=max(40, settings().max_examples // 3))
 @given(st.lists(st.tuples(plans(), st.none() | st.integers(0, 2), EVENTS), min_size=2, max_size=5))
 def test_any_edits_and_interruptions_converge_and_lose_no_work(empty, rounds):
-    desk = Desk(empty.fork())
+    checkout = PlanCheckout(empty.fork())
     for items, interrupted_after, events in rounds:
-        before = desk.tasks
+        before = checkout.tasks
         if interrupted_after is None:
-            check_follows(desk, items, desk.sync(*items))
+            check_follows(checkout, items, checkout.sync(*items))
         else:
-            for step in desk.decide(*items).steps[:interrupted_after]:
-                desk.take(step)
+            for step in checkout.decide(*items).steps[:interrupted_after]:
+                checkout.take(step)
         for name, old in before.items():
-            new = desk.tasks[name]
+            new = checkout.tasks[name]
             if name == "foreign" or old.state in BEGUN or old.note == "by hand":
                 assert replace(new, origin=old.origin, order=old.order) == old
         for event in events:
-            happen(desk, *event)
+            happen(checkout, *event)
 
 
-def check_follows(desk, items, sync):
-    tasks, still_open = desk.tasks, {each.id: each for each in items if each.is_open}
+def check_follows(checkout, items, sync):
+    tasks, still_open = checkout.tasks, {each.id: each for each in items if each.is_open}
     named = {each.task for each in sync.notices}
     for name, task in tasks.items():
         if name in still_open and task.state == "OPEN":
@@ -299,26 +306,28 @@ def check_follows(desk, items, sync):
     assert orders == sorted(set(orders))
 
 
-def test_an_acceptance_command_follows_the_file_until_work_begins(desk):
-    desk.sync("Otter")
-    desk.before = {name: tuple(filter(None, hashes)) for name, hashes in desk.before.items()}  # as 0.7.0 stored them
-    assert not desk.decide("Otter").steps
-    desk.sync(item("Otter", acceptance="make otter"))
-    assert desk.tasks["otter"].acceptance == "make otter"
-    desk.sync("Otter")
-    assert not desk.tasks["otter"].acceptance
-    desk.claim("otter")
-    assert desk.sync(item("Otter", acceptance="true")).waiting == ["otter"]
-    assert not desk.tasks["otter"].acceptance
+def test_an_acceptance_command_follows_the_file_until_work_begins(checkout):
+    checkout.sync("Otter")
+    checkout.before = {
+        name: tuple(filter(None, hashes)) for name, hashes in checkout.before.items()
+    }  # as 0.7.0 stored them
+    assert not checkout.decide("Otter").steps
+    checkout.sync(item("Otter", acceptance="make otter"))
+    assert checkout.tasks["otter"].acceptance == "make otter"
+    checkout.sync("Otter")
+    assert not checkout.tasks["otter"].acceptance
+    checkout.claim("otter")
+    assert checkout.sync(item("Otter", acceptance="true")).waiting == ["otter"]
+    assert not checkout.tasks["otter"].acceptance
 
 
-def test_tasks_that_wait_for_their_failing_tests_are_joined_with_them(desk):
+def test_tasks_that_wait_for_their_failing_tests_are_joined_with_them(checkout):
     items = item("Test"), item("Code", "test"), item("Docs", "test", "code")
-    desk.sync(*items)
+    checkout.sync(*items)
     plan = replace(plan_of(items), groups=(JointlyMergedItems(("test", "code"), ("test",)),))
-    sync = decide_plan_sync([plan], desk.tasks, PlanSourceCheckout(desk.name, desk.before))
+    sync = decide_plan_sync([plan], checkout.tasks, PlanSourceCheckout(checkout.name, checkout.before))
     for step in sync.steps:
-        desk.take(step)
-    assert desk.states == {"test": "DROPPED", "code": "OPEN", "docs": "OPEN"} and not sync.remarks
-    assert (desk.tasks["code"].title, desk.tasks["docs"].after) == ("Code, with its tests", ("code",))
-    assert not decide_plan_sync([plan], desk.tasks, PlanSourceCheckout(desk.name, sync.versions)).steps
+        checkout.take(step)
+    assert checkout.states == {"test": "DROPPED", "code": "OPEN", "docs": "OPEN"} and not sync.remarks
+    assert (checkout.tasks["code"].title, checkout.tasks["docs"].after) == ("Code, with its tests", ("code",))
+    assert not decide_plan_sync([plan], checkout.tasks, PlanSourceCheckout(checkout.name, sync.versions)).steps

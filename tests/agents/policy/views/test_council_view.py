@@ -11,7 +11,7 @@ from cluster.agents.policy.views.agents import build_agent_rows
 from cluster.agents.policy.views.council import build_council_view
 from cluster.agents.policy.views.needs import BoardNeedsCollector
 from cluster.agents.policy.views.source import AgentActivity, LocalAgent
-from tests.helpers.core.board_council import BoardCouncilStory, story_with
+from tests.helpers.core.board_council import SoloCouncil, story_with
 
 
 def needs_of(story):
@@ -70,7 +70,7 @@ def test_a_submission_needs_a_person_only_if_no_other_member_can_review_it():
 
 
 def test_open_roles_a_failed_setup_and_a_quarantine_need_a_person():
-    story = BoardCouncilStory(seats={"lead": "alice"}, roles=("lead", "build"))
+    story = SoloCouncil(seats={"lead": "alice"}, roles=("lead", "build"))
     story.does("pam", "ENVIRONMENT_TRIAL_RECORDED", passed=False, output="missing lock file")
     needs = needs_of(story)
     assert (needs["setup"].detail, needs["role"].title) == ("missing lock file", "The council lacks 1 member")
