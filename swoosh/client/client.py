@@ -590,6 +590,10 @@ class Client:
         that responds, and resumes after the last event. If no node responds, or the project does not exist yet, it logs
         a warning and waits. In place of records that were removed, it yields one event without a transition.
 
+        The project ``"*"`` stands for all that the caller may read. That stream cannot resume, so it can have a gap:
+        transitions that happen while it reconnects are not yielded. After the first event, or with ``after``, each
+        connection begins with an event without a transition. Read the state again then.
+
         Raises:
             Rejected: the request was refused.
         """
