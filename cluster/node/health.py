@@ -17,7 +17,7 @@ from cluster.node.peer_checks import PeerConnectivityChecker
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.raft.driver import NoQuorum, NotLeader, Raft
 from cluster.raft.install import SnapshotInstaller
-from cluster.runtime.clock import Clock
+from cluster.runtime.clock import Clock, read_uptime_seconds
 from swoosh.outcome import Code, Unavailable, build_not_admitted_response
 
 HEALTH_CHECK_INTERVAL_SECONDS = 0.5
@@ -85,7 +85,7 @@ class NodeHealthTracker:
             if self._raft.is_rejoining or not self._raft.is_voter:
                 await self._clock.sleep(VOTER_POLL_SECONDS)
                 continue
-            asked_at = self._read_uptime_seconds()
+            asked_at = read_uptime_seconds(self._clock)
             try:
                 seconds = self._raft.timeouts.stretch(CATCH_UP_TIMEOUT_SECONDS)
                 await self._raft.reads.wait_until_caught_up(self._clock.monotonic() + seconds)
@@ -214,13 +214,9 @@ class NodeHealthTracker:
         """
         if self._raft.is_state_current():
             self._current_at = max(self._current_at, self._raft.get_last_up_to_date_time())
-        return self._read_uptime_seconds() - max(self._current_at, self._contact.confirmed_at)
+        return read_uptime_seconds(self._clock) - max(self._current_at, self._contact.confirmed_at)
 
     def _compute_seconds_without_majority(self) -> float:
         """Return the seconds since this node last had contact with a majority."""
         self._majority_at = max(self._majority_at, self._raft.get_last_majority_contact_time())
-        return self._read_uptime_seconds() - self._majority_at
-
-    def _read_uptime_seconds(self) -> float:
-        """Return the seconds on a clock that keeps running while the machine is suspended."""
-        return self._clock.uptime_us() / 1_000_000
+        return read_uptime_seconds(self._clock) - self._majority_at

@@ -11,7 +11,7 @@ from enum import Enum, auto
 
 from cluster.raft.driver import NoQuorum, NotLeader, Raft, Role
 from cluster.raft.skew import PROBE_SECONDS_MAX
-from cluster.runtime.clock import Clock
+from cluster.runtime.clock import Clock, read_uptime_seconds
 
 CHECK_SECONDS = 0.5
 RECHECK_SECONDS = 0.1
@@ -125,7 +125,7 @@ class LeaderContactMonitor:
         usual = max(self._raft.timeouts.configured.election_max, SILENCE_SECONDS_MIN)
         seconds = usual if self._raft.entries_behind_leader > FAR_BEHIND_ENTRIES else self._silence_max
         seconds *= 1 if before is FollowerProgress.BEHIND else 2
-        began = self._clock.uptime_us() / 1_000_000
+        began = read_uptime_seconds(self._clock)
         try:
             await self._raft.reads.wait_until_caught_up(self._clock.monotonic() + seconds)
         except (NotLeader, NoQuorum) as error:

@@ -59,7 +59,7 @@ from cluster.raft.timeouts import AdaptiveTimeouts, RaftTiming
 from cluster.raft.transfer import LeadershipTransfer
 from cluster.raft.wire import PeerHello, RaftMessage
 from cluster.runtime import exits
-from cluster.runtime.clock import Clock, TimerHandle
+from cluster.runtime.clock import Clock, TimerHandle, read_uptime_seconds
 from cluster.runtime.exits import ExitCode
 from cluster.runtime.randomness import Entropy
 
@@ -956,7 +956,7 @@ class Raft:
         Contact is measured with clock probes, and counts from when an answered probe was sent. So a pause of this
         process or a slow network can only make the contact look older than it is.
         """
-        return self._find_majority_time(self._skew.get_last_answered_probe_time, self._clock.uptime_us() / 1_000_000)
+        return self._find_majority_time(self._skew.get_last_answered_probe_time, read_uptime_seconds(self._clock))
 
     def get_time_majority_was_heard(self) -> float:
         """Return the latest time since which data has arrived from a majority, in monotonic seconds."""

@@ -69,6 +69,11 @@ class Clock(Protocol):
         ...
 
 
+def read_uptime_seconds(clock: Clock) -> float:
+    """Return the seconds on a clock that keeps running while the machine is suspended."""
+    return clock.uptime_us() / 1_000_000
+
+
 class SystemClock:
     """Provides the machine's clocks, and the timers of the running event loop."""
 
