@@ -16,7 +16,7 @@ import msgspec
 
 from chaos.live.generator import name_of
 from chaos.live.growth import MIB, PATIENCE, wait_until_booted
-from chaos.live.plain_nodes import PlainNodes
+from chaos.live.plain_platform import PlainPlatform
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.programs import BackgroundProgram, ExpectationFailed, run_swoosh_checked
 from cluster.chaos.result import RunVerdict
@@ -43,10 +43,10 @@ async def conduct(megabytes: int, directory: Path) -> Result:
     """Restore a backup of at least so many megabytes."""
     backup = directory / "backup.tar.gz"
     tasks = await _make_backup(directory / "source", backup, megabytes * 10**6)
-    with closing(PlainNodes(directory)) as nodes:
-        restore_s = _time_command("restore", str(nodes.directory), str(backup), "--yes", "--endpoint", nodes.endpoint)
-        nodes.start()
-        bootstrap_s = _time_command("bootstrap", str(nodes.directory), "--endpoint", nodes.endpoint)
+    with closing(PlainPlatform.create(directory)) as nodes:
+        restore_s = _time_command("restore", str(nodes.path), str(backup), "--yes")
+        nodes.apply()
+        bootstrap_s = _time_command("bootstrap", str(nodes.path))
         peaks = {name: _read_peak_bytes(program.pid) // MIB for name, program in nodes.programs.items()}
     ending = RunVerdict.HELD if max(peaks.values()) < MEMORY_MIB_MAX else RunVerdict.VIOLATED
     return Result(backup.stat().st_size // 10**6, tasks, peaks, restore_s, bootstrap_s, ending)

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from chaos.live.plain_platform import PlainPlatform
 from chaos.live.tools import unpacked
 from cluster.chaos.programs import LOOPBACK, UnsupportedOnMachine, find_free_base_port
 from cluster.config import packaged_chart
@@ -18,7 +19,6 @@ from cluster.directory.opening import open_platform_directory
 from cluster.network.license_gate import LICENSE_NO_END_MS
 from cluster.security import certificates
 from tests.helpers.node.terminal import run_command, swoosh
-from tests.system.plain_platform import PlainPlatform
 
 pytestmark = pytest.mark.timeout(600)
 THREE = ["node-1", "node-2", "node-3"]
@@ -39,15 +39,19 @@ def platform(tmp_path, monkeypatch):
     gc.collect()
 
 
+def run_on(platform, *words, code=0):
+    return run_command(*words, "--cluster", platform.path, code=code)
+
+
 def create_project(platform, name, *options):
-    platform.run("propose", "PROJECT_CREATED", "--project", name, "--inputs", '{"brief": "b"}', *options)
+    run_on(platform, "propose", "PROJECT_CREATED", "--project", name, "--inputs", '{"brief": "b"}', *options)
 
 
 def check_cluster(platform, *projects):
     platform.wait_until_ready()
     platform.wait_for(lambda: swoosh("health", "--cluster", platform.path).exit_code == 0)
     assert {platform.get(name, "/state")[0] for name in platform.programs} == {401}
-    listed = platform.run("projects")
+    listed = run_on(platform, "projects")
     assert all(name in listed for name in projects)
 
 
@@ -78,8 +82,8 @@ def test_the_six_tasks_and_their_bad_input(platform, tmp_path):
     # From nothing to three nodes. The keys of the helper and the backups do their jobs, and no others.
     run_command("bootstrap", path)
     create_project(platform, "first", "--key", helper)
-    assert "may read no project" in platform.run("projects", "--key", backup, code=1)
-    assert "admin" in platform.run("identity", "revoke", "backup", "--yes", "--key", helper, code=1)
+    assert "may read no project" in run_on(platform, "projects", "--key", backup, code=1)
+    assert "admin" in run_on(platform, "identity", "revoke", "backup", "--yes", "--key", helper, code=1)
     outdated = shutil.copytree(path, tmp_path / "outdated")
 
     # A setting, after a typo.
@@ -89,7 +93,7 @@ def test_the_six_tasks_and_their_bad_input(platform, tmp_path):
     switch_to_tls(platform)
     assert (platform.apply(), platform.apply()) == (THREE, [])
     check_cluster(platform, "first")
-    platform.run("projects", "--endpoint", f"https://localhost:{platform.ports['node-2']}")
+    run_on(platform, "projects", "--endpoint", f"https://localhost:{platform.ports['node-2']}")
     assert "is outdated" in run_command("prepare", outdated, "--applied", platform.revision, code=1)
 
     # Two empty disks wait. When one of them is back, the other is replaced.
@@ -111,7 +115,7 @@ def test_the_six_tasks_and_their_bad_input(platform, tmp_path):
     run_command("keys", "rotate", path)
     assert "valid without an end." in run_command("license", "new", path)
     assert platform.apply() == THREE
-    platform.run("upgrade", "activate", "--wait")
+    run_on(platform, "upgrade", "activate", "--wait")
     create_project(platform, "second")
     assert json.loads(platform.get("node-1", "/health")[1])["chart_hash"] == packaged_chart().hash
 
@@ -127,8 +131,8 @@ def test_the_six_tasks_and_their_bad_input(platform, tmp_path):
 
     # All volumes are empty, so the backup is restored. A key that was revoked stays so.
     revoked = shutil.copy(helper, tmp_path)
-    platform.run("identity", "revoke", "helper", "--yes")
-    platform.run("snapshot", "save", tmp_path / "backup.tar.gz", "--key", backup)
+    run_on(platform, "identity", "revoke", "helper", "--yes")
+    run_on(platform, "snapshot", "save", tmp_path / "backup.tar.gz", "--key", backup)
     platform.close()
     platform.disks = {name: tmp_path / f"empty-{name}" for name in THREE}
     assert platform.apply() == THREE
@@ -146,7 +150,7 @@ def test_the_six_tasks_and_their_bad_input(platform, tmp_path):
     run_command("bootstrap", path)
     check_cluster(platform, "first", "second")
     create_project(platform, "third", "--key", helper)
-    platform.run("projects", "--key", revoked, code=1)
+    run_on(platform, "projects", "--key", revoked, code=1)
     assert "was restored after" in run_command("prepare", outdated, "--applied", platform.revision, code=1)
 
 
@@ -166,10 +170,10 @@ def test_chaos_needs_only_the_directory_and_asks_first(platform, tmp_path):
         " steps: [{do: pause, to: follower, after: 2, for: 5}]}"
     )
     chaos = ("chaos", "--plan", plan, "--report", tmp_path / "report.html", "--seed", 1)
-    said = platform.run(*chaos, code=3)
+    said = run_on(platform, *chaos, code=3)
     assert f"{open_platform_directory(platform.path).cluster_id} of {platform.path}" in said and "add --yes" in said
-    assert "chaos-" not in platform.run("projects")
-    assert "pause node-" in platform.run(*chaos, "--yes")
+    assert "chaos-" not in run_on(platform, "projects")
+    assert "pause node-" in run_on(platform, *chaos, "--yes")
 
 
 @pytest.mark.extended
@@ -218,7 +222,7 @@ def test_a_released_cluster_moves_over_with_the_settings_of_its_running_nodes(fo
     with closing(PlainPlatform(path, tmp_path / "machines")) as platform:
         convert = ("convert", path, "--for", "systemd")
         assert "swoosh upgrade activate" in run_command(*convert, code=1) and not (path / "config").exists()
-        platform.run("upgrade", "activate", "--wait")
+        run_on(platform, "upgrade", "activate", "--wait")
         said = run_command(*convert, code=1)
         assert 'node-3: http.readers is "keys" on the node, and would become "anybody"' in said
         assert "node-3: issues.github_secret has another content" in said
@@ -235,6 +239,6 @@ def test_a_released_cluster_moves_over_with_the_settings_of_its_running_nodes(fo
             platform.apply(name)
             platform.wait_until_ready(name)
             create_project(platform, f"after-{name}", "--key", path / "helper" / "helper.pem")
-        assert "its roles are backup" in platform.run("projects", "--key", path / "backup" / "backup.pem", code=1)
+        assert "its roles are backup" in run_on(platform, "projects", "--key", path / "backup" / "backup.pem", code=1)
         check_cluster(platform, "after-node-1", "after-node-3")
         assert "has run before" in run_command("bootstrap", path, code=1)

@@ -6,9 +6,9 @@ import re
 import pytest
 
 from chaos.live import find_free_base_port, find_free_port
+from chaos.live.plain_platform import PlainPlatform
 from tests.docs.sections import read_section_blocks
 from tests.helpers.common.gits import Repository
-from tests.system.plain_platform import PlainPlatform
 from tests.system.team_machines import HOST, Machine, status_of
 
 pytestmark = pytest.mark.system
