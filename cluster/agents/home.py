@@ -47,6 +47,7 @@ from swoosh.client.tokens import (
 from swoosh.hashing import compute_hex_digest
 from swoosh.outcome import Code
 from swoosh.read_tokens import parse_key_token
+from swoosh.settings_errors import convert_settings
 
 AGENT_ROLES = ("agent", "provider:agent")
 OUTSIDE_KEYS_FOLDER = "outside-keys"
@@ -72,7 +73,7 @@ class ClusterMembershipFile(msgspec.Struct, frozen=True, forbid_unknown_fields=T
             OSError: the file cannot be read.
             ValueError: the file is damaged. The message says how.
         """
-        stored = msgspec.convert(text.parse_toml(text.decode_text_file(path.read_bytes())), cls)
+        stored = convert_settings(text.parse_toml(text.decode_text_file(path.read_bytes())), cls)
         key, token_file = (
             str(path.parent / os.path.expanduser(each)) if each else "" for each in (stored.key, stored.token_file)
         )

@@ -25,6 +25,7 @@ from cluster.cli.operations.node_survey import SURVEY_INTERVAL_SECONDS
 from cluster.runtime.children import ChildProcess, StopMethod
 from cluster.runtime.together import cancel_and_wait
 from swoosh import text
+from swoosh.settings_errors import convert_settings
 
 _PROCESS_ENDING_FAULTS = frozenset({FaultKind.KILL, FaultKind.STOP, FaultKind.POWER_CUT})
 _PARTITION_FAULTS = frozenset({FaultKind.ISOLATE, FaultKind.MUTE, FaultKind.DEAFEN})
@@ -65,8 +66,8 @@ def read_fault_commands(path: Path) -> dict[FaultKind, FaultCommands]:
             where = f"{path}, [{name}]"
             if name not in COMMAND_FAULTS:
                 raise ValueError(f"commands can cause only {', '.join(sorted(COMMAND_FAULTS))}")
-            found[FaultKind(name)] = msgspec.convert(section, FaultCommands)
-    except (OSError, ValueError, msgspec.ValidationError) as error:
+            found[FaultKind(name)] = convert_settings(section, FaultCommands)
+    except (OSError, ValueError) as error:
         raise RunAborted(f"{where}: {error}") from None
     if not found:
         raise RunAborted(f"{path} has no fault; write a section such as [kill], with the commands cause and undo")

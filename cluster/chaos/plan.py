@@ -15,6 +15,7 @@ import yaml
 
 from cluster.runtime.exits import ExitCode
 from swoosh import text
+from swoosh.settings_errors import convert_settings
 
 
 class FaultKind(StrEnum):
@@ -214,8 +215,8 @@ def read_chaos_plan(path: Path) -> Plan:
         InvalidChaosPlan: The file cannot be read, or is not a valid plan.
     """
     try:
-        parsed = msgspec.convert(yaml.SafeLoader(text.decode_text_file(path.read_bytes())).get_single_data(), Plan)
-    except (OSError, ValueError, yaml.YAMLError, msgspec.ValidationError) as error:
+        parsed = convert_settings(yaml.SafeLoader(text.decode_text_file(path.read_bytes())).get_single_data(), Plan)
+    except (OSError, ValueError, yaml.YAMLError) as error:
         raise InvalidChaosPlan(f"{path}: {error}") from None
     problems = list(_find_plan_problems(parsed))
     if problems:

@@ -25,6 +25,7 @@ from cluster.config.keys import (
 from cluster.config.values import Misconfigured
 from swoosh import limits
 from swoosh import text as text_file
+from swoosh.settings_errors import find_settings_errors
 
 FAILPOINT_VARIABLE = ENV_VARIABLE_PREFIX + "FAILPOINT"
 CLOCK_OFFSET_FILE_VARIABLE = ENV_VARIABLE_PREFIX + "CLOCK_OFFSET_FILE"
@@ -61,7 +62,7 @@ def read_config_file(path: Path, environment: Mapping[str, str] | None) -> Parse
     variables = os.environ if environment is None else environment
     document = read_toml(path)
     notices = tuple(_apply_env_overrides(document, variables))
-    faults = list(_find_key_errors(document, ConfigFile))
+    faults = list(find_settings_errors(document, ConfigFile, advise=_suggest_table_for_key))
     if faults:
         places = {key.name: name for name, key in _map_variables_to_keys().items() if variables.get(name)}
         raise Misconfigured("\n".join(f"{places.get(fault.partition(':')[0], path)}: {fault}" for fault in faults))
@@ -121,32 +122,6 @@ def _set_nested_value(table: Any, path: list[str], value: str | int) -> None:
         if not isinstance(table, dict):
             return  # the file has a value in place of a table; the check of the document reports it
     table[name] = value
-
-
-def _find_key_errors(table: Mapping[str, Any], section: type[msgspec.Struct], prefix: str = "") -> Iterator[str]:
-    """Yield an error for every key that is missing or unknown, or whose value has the wrong type or is out of
-    bounds.
-    """
-    fields = {field.name: field for field in msgspec.structs.fields(section)}
-    yield from (f"{prefix}{name}: missing" for name, field in fields.items() if field.required and name not in table)
-    for name, value in table.items():
-        key = prefix + name
-        if name not in fields:
-            yield f"unknown key {key}; known here: {', '.join(fields)}{_suggest_table_for_key(name)}"
-        elif is_config_section(kind := split_annotated_type(fields[name].type)[0]) and isinstance(value, dict):
-            yield from _find_key_errors(value, kind, f"{key}.")
-        else:
-            try:
-                msgspec.convert(value, fields[name].type)
-            except msgspec.ValidationError as error:
-                yield from _explain_invalid_value(key, value, kind, error)
-
-
-def _explain_invalid_value(key: str, value: object, kind: object, error: msgspec.ValidationError) -> list[str]:
-    """Name the wrong entries of a table of strings, which msgspec does not. Describe other values by ``error``."""
-    entries = value if kind == dict[str, str] and isinstance(value, dict) else {}
-    wrong = [name for name, entry in entries.items() if not isinstance(entry, str)]
-    return [f"{key}.{name}: expected a string{_suggest_table_for_key(name)}" for name in wrong] or [f"{key}: {error}"]
 
 
 def _suggest_table_for_key(name: str) -> str:

@@ -19,6 +19,7 @@ from urllib.parse import quote
 import msgspec
 
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
+from swoosh.settings_errors import convert_settings
 
 CAPTURED_LIST_PATHS = ("/api/v1/projects", "/api/v1/tasks", "/api/v1/agents", "/api/v1/status")
 CAPTURED_ENTRY_PATHS = {
@@ -211,6 +212,6 @@ def parse_field_mask(document: Any) -> FieldMask:
         Malformed: The object does not map patterns to lists of fields.
     """
     try:
-        return msgspec.convert(document, dict[str, tuple[str, ...]])
-    except msgspec.ValidationError as error:
+        return convert_settings(document, dict[str, tuple[str, ...]])
+    except ValueError as error:
         raise Malformed(f"the mask has another form than {{pattern: [field, …]}}: {error}") from None

@@ -19,6 +19,7 @@ from swoosh import text as text_file
 from swoosh.chart import parse_strict_yaml
 from swoosh.errors import ChartError, Malformed
 from swoosh.inputs import check_names
+from swoosh.settings_errors import convert_settings
 from swoosh.state import ProjectRegions
 
 _Name = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)]
@@ -167,9 +168,9 @@ def _find_role_errors(roles: Mapping[Any, Any]) -> Iterator[str]:
                 raise ValueError("the name of a role has no spaces; use hyphens, and put this name into `display_name`")
             check_names("the name of a role", name)
             _parse_role_file_entry(body)
-        except (ValueError, msgspec.ValidationError) as error:
+        except ValueError as error:
             yield f"roles.{str(name)[:80]}: {error}"
 
 
 def _parse_role_file_entry(body: Any) -> _RoleFileEntry:
-    return msgspec.convert({} if body is None else body, _RoleFileEntry)
+    return convert_settings({} if body is None else body, _RoleFileEntry)

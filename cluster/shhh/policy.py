@@ -21,6 +21,7 @@ from swoosh.errors import Malformed
 from swoosh.hashing import digest
 from swoosh.inputs import check_names
 from swoosh.old_names import restore_old_names
+from swoosh.settings_errors import convert_settings
 
 PATTERNS_MAX = 32
 BUILT_IN_POLICY_VERSION = "built-in"
@@ -236,9 +237,10 @@ def decode_policy(document: Any) -> SecretPolicy:
         Malformed: the policy is invalid, or has unknown, missing or wrongly typed fields.
     """
     try:
-        return SecretPolicy(msgspec.convert(document, PolicyDocument))
-    except msgspec.ValidationError as error:
+        parsed = convert_settings(document, PolicyDocument)
+    except ValueError as error:
         raise Malformed(f"policy: {error}") from None
+    return SecretPolicy(parsed)
 
 
 def _validate_rules_and_verdicts(rules: tuple[SecretRule, ...], lines: tuple[VerdictLine, ...]) -> None:

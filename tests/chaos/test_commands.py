@@ -119,7 +119,7 @@ def test_a_wrong_file_of_commands_says_what_is_wrong(tmp_path, text, words):
 
 def test_a_plan_cannot_contain_a_command(tmp_path):
     (tmp_path / "plan.yaml").write_text("steps: [{do: kill, cause: reboot}]")
-    with pytest.raises(InvalidChaosPlan, match="unknown field `cause`"):
+    with pytest.raises(InvalidChaosPlan, match=r"unknown key steps\[0\]\.cause"):
         read_chaos_plan(tmp_path / "plan.yaml")
 
 

@@ -242,7 +242,7 @@ def test_an_edit_changes_only_the_services_that_it_concerns(tmp_path):
 @pytest.mark.parametrize(
     ("platform", "file", "old", "new", "message"),
     [
-        ("compose", "docker.yaml", "\nport:", "\nprot:", "unknown field `prot`"),
+        ("compose", "docker.yaml", "\nport:", "\nprot:", "unknown key prot;"),
         ("compose", "docker.yaml", "overrides: {", "overrides: {node: {environment: [A=b]}, ", "{NAME: VALUE}"),
         ("swarm", "docker.yaml", "subnet: 10", "subnet: 1000", "IPv4 or IPv6 network"),
         ("swarm", "docker.yaml", "disks: {}", "disks: {node1: /mnt/a}", "correct or remove node1"),

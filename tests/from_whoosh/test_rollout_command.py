@@ -52,8 +52,8 @@ def test_the_shipped_plan_asks_for_a_week_without_a_difference(tmp_path: Path, s
     ("old", "new", "reason"),
     [
         ("p99_ms", "mood", "latency: there is no source 'mood'; the sources are differing_parts"),
-        ("events: 1000", "events: many", "Expected `int`, got `str` - at `$.events`"),
-        ("events:", "event:", "unknown field `event`"),
+        ("events: 1000", "events: many", "events: expected a whole number"),
+        ("events:", "event:", "unknown key event;"),
     ],
 )
 def test_a_plan_with_a_mistake_is_refused_here(

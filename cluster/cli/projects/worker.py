@@ -11,7 +11,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 import click
-import msgspec
 
 from cluster.cli.common.connection import CommandConnection, add_connection_options
 from cluster.cli.common.messages import exit_with_error, print_message
@@ -20,6 +19,7 @@ from cluster.cli.common.project_options import create_key_option, project_option
 from cluster.worker.common import StepDecider, WorkerDone, WorkerGaveUp, run_worker_loop
 from swoosh.client import Client, Key
 from swoosh.regions.environment import Allocation
+from swoosh.settings_errors import convert_settings
 
 _PLAN_TERM_NAMES = ("plan_beats", "plan_ms", "claim_beats", "claim_ms")
 
@@ -100,8 +100,8 @@ def _parse_asset_options(wanted: tuple[str, ...], assets: str | None) -> Allocat
             raise click.BadParameter(f"--asset {text}: expected NAME:KIND:UNITS")
         document["assets"].append({"name": name, "kind": kind, "units": int(units)})
     try:
-        return msgspec.convert(document, Allocation)
-    except msgspec.ValidationError as error:
+        return convert_settings(document, Allocation)
+    except ValueError as error:
         raise click.BadParameter(f"--asset, --assets: {error}") from None
 
 

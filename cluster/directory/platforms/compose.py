@@ -6,12 +6,11 @@ each bundle of files becomes a volume, which only its recipients mount, read-onl
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 
-from cluster.config.values import Address, Misconfigured
+from cluster.config.values import Misconfigured
 from cluster.directory.platforms import docker
 from cluster.directory.platforms.balancer import render_balancer
 from cluster.directory.platforms.docker import Definition, DockerSettings, Service
@@ -20,7 +19,6 @@ from cluster.directory.platforms.platform import (
     ClusterDescription,
     NewDeployment,
     NodeLocation,
-    Platform,
     PlatformName,
     ServiceKind,
 )
@@ -30,10 +28,10 @@ from cluster.directory.platforms.yaml_files import read_settings, render_yaml
 RELEASED_SUBNET = "10.231.1.0/24"
 
 
-class Compose(Platform):
+class Compose(docker.DockerPlatform):
     """Writes a Compose file, whose services have the same names as those in deploy/compose/compose.yaml."""
 
-    settings_file = docker.SETTINGS_FILE
+    settings_type = DockerSettings
 
     def locate_node(self, name: str, machine: str | None) -> NodeLocation:
         if machine is not None:
@@ -46,18 +44,6 @@ class Compose(Platform):
     def render_settings(self, deployment: NewDeployment) -> str:
         subnet = docker.choose_subnet(deployment, RELEASED_SUBNET)
         return docker.render_common_settings(deployment, host="127.0.0.1", subnet=subnet, released_disks=".")
-
-    def find_endpoint(self, directory: Path, nodes: Sequence[NodeLocation]) -> Address:
-        settings = read_settings(directory / self.settings_file, DockerSettings)
-        return settings.host, settings.port
-
-    def list_warnings(self, cluster: ClusterDescription) -> Sequence[str]:
-        return docker.list_subnet_warnings(
-            cluster, read_settings(cluster.directory / self.settings_file, DockerSettings)
-        )
-
-    def read_named_disks(self, directory: Path) -> Mapping[str, str]:
-        return read_settings(directory / self.settings_file, DockerSettings).disks
 
     def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
         settings = read_settings(cluster.directory / self.settings_file, DockerSettings)

@@ -10,12 +10,13 @@ import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_network
-from typing import Annotated, Any
+from pathlib import Path
+from typing import Annotated, Any, ClassVar
 
 import msgspec
 from msgspec.structs import replace
 
-from cluster.config.values import Misconfigured, format_address
+from cluster.config.values import Address, Misconfigured, format_address
 from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url
 from cluster.directory.platforms.bundles import Bundle, bundle_file_set, compute_short_digest
 from cluster.directory.platforms.platform import (
@@ -28,6 +29,7 @@ from cluster.directory.platforms.platform import (
     NewDeployment,
     NodeDescription,
     NodeLocation,
+    Platform,
     PlatformName,
     ServiceKind,
     build_client_variables,
@@ -36,7 +38,7 @@ from cluster.directory.platforms.platform import (
     read_shared_scripts,
     render_converted_disks,
 )
-from cluster.directory.platforms.yaml_files import GENERATED_NOTICE, quote_yaml
+from cluster.directory.platforms.yaml_files import GENERATED_NOTICE, quote_yaml, read_settings
 
 SETTINGS_FILE = "docker.yaml"
 BALANCER_SERVICE = "swoosh"
@@ -53,15 +55,29 @@ ShellCalls = Iterable[Sequence[str]]
 Definition = dict[str, Any]
 """Holds a part of a Compose file."""
 Port = Annotated[int, msgspec.Meta(ge=1, le=65_535)]
-Disk = Annotated[str, msgspec.Meta(pattern=r"^(\w[\w.-]+|\.?/[^:$]+)$")]
-"""Is the name of a volume, or the path of a folder."""
+Disk = Annotated[
+    str,
+    msgspec.Meta(
+        pattern=r"^(\w[\w.-]+|\.?/[^:$]+)$",
+        description="the name of a volume, or a path that begins with / or ./ and has no : or $",
+    ),
+]
 
 
 class DockerSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """Holds the user's settings file, whose comments explain the keys."""
 
-    image: Annotated[str, msgspec.Meta(pattern=r"^\w[\w.:/@-]*$")]
-    name: Annotated[str, msgspec.Meta(pattern=r"^[a-z0-9][a-z0-9_-]{0,19}$")] = "swoosh"
+    image: Annotated[
+        str,
+        msgspec.Meta(pattern=r"^\w[\w.:/@-]*$", description="the name of an image, such as registry.example/swoosh:1"),
+    ]
+    name: Annotated[
+        str,
+        msgspec.Meta(
+            pattern=r"^[a-z0-9][a-z0-9_-]{0,19}$",
+            description="1 to 20 lowercase letters, digits, - and _, beginning with a letter or digit",
+        ),
+    ] = "swoosh"
     host: str = "127.0.0.1"
     port: Port = PUBLIC_PORT
     network: str | None = None
@@ -72,7 +88,10 @@ class DockerSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
     overrides: dict[ServiceKind, Definition] = {}
 
     def __post_init__(self) -> None:
-        ip_network(self.subnet, strict=False)
+        try:
+            ip_network(self.subnet, strict=False)
+        except ValueError:
+            raise ValueError("subnet: expected an IPv4 or IPv6 network, such as 10.231.1.0/24") from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +106,32 @@ class Service:
     node: NodeLocation | None = None
 
 
+class DockerPlatform(Platform):
+    """Reads the settings that Compose and Swarm share."""
+
+    settings_file = SETTINGS_FILE
+    settings_type: ClassVar[type[DockerSettings]]
+
+    def find_endpoint(self, directory: Path, nodes: Sequence[NodeLocation]) -> Address:
+        settings = self._read_settings(directory)
+        return settings.host, settings.port
+
+    def list_warnings(self, cluster: ClusterDescription) -> Sequence[str]:
+        """Warn unless the nodes trust the load balancer's subnet."""
+        subnet = ip_network(self._read_settings(cluster.directory).subnet, strict=False)
+        if any(subnet.overlaps(ip_network(each, strict=False)) for each in cluster.settings.http.trusted_proxies):
+            return []
+        return [
+            f"all callers share one rate limit, until http.trusted_proxies has {subnet}, the subnet in {SETTINGS_FILE}"
+        ]
+
+    def read_named_disks(self, directory: Path) -> Mapping[str, str]:
+        return self._read_settings(directory).disks
+
+    def _read_settings(self, directory: Path) -> DockerSettings:
+        return read_settings(directory / self.settings_file, self.settings_type)
+
+
 def locate_container(name: str, machine: str | None) -> NodeLocation:
     """Return a node's addresses in Docker's network, where `node-1` is `swoosh-1`."""
     host = f"swoosh-{name.removeprefix('node-')}"
@@ -97,14 +142,6 @@ def choose_subnet(deployment: NewDeployment, released: str) -> str:
     """Return a subnet that another cluster is unlikely to have. A converted one has the ``released`` subnet."""
     number = int(deployment.cluster_id[-8:], 16) % (4 * 254)
     return released if deployment.is_converted else f"10.{231 + number // 254}.{2 + number % 254}.0/24"
-
-
-def list_subnet_warnings(cluster: ClusterDescription, settings: DockerSettings) -> list[str]:
-    """Warn unless the nodes trust the load balancer's subnet."""
-    subnet = ip_network(settings.subnet, strict=False)
-    if any(subnet.overlaps(ip_network(each, strict=False)) for each in cluster.settings.http.trusted_proxies):
-        return []
-    return [f"all callers share one rate limit, until http.trusted_proxies has {subnet}, the subnet in {SETTINGS_FILE}"]
 
 
 def render_common_settings(deployment: NewDeployment, *, host: str, subnet: str, released_disks: str) -> str:

@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from cluster.config.values import Address, Misconfigured, is_host_name
+from cluster.config.values import Misconfigured, is_host_name
 from cluster.directory.platforms import docker
 from cluster.directory.platforms.balancer import render_balancer
 from cluster.directory.platforms.bundles import compute_short_digest
@@ -23,7 +23,6 @@ from cluster.directory.platforms.platform import (
     ClusterDescription,
     NewDeployment,
     NodeLocation,
-    Platform,
     PlatformName,
     ServiceKind,
 )
@@ -51,10 +50,10 @@ class _SwarmFile(NamedTuple):
     command: str
 
 
-class Swarm(Platform):
+class Swarm(docker.DockerPlatform):
     """Writes a stack, whose services, labels and networks have the same names as those in deploy/swarm/stack.yaml."""
 
-    settings_file = docker.SETTINGS_FILE
+    settings_type = SwarmSettings
 
     def locate_node(self, name: str, machine: str | None) -> NodeLocation:
         if machine is not None and not is_host_name(machine):
@@ -78,21 +77,9 @@ machines: {{}}
 node_ports: {quote_yaml(ports)}
 """
 
-    def find_endpoint(self, directory: Path, nodes: Sequence[NodeLocation]) -> Address:
-        settings = read_settings(directory / self.settings_file, SwarmSettings)
-        return settings.host, settings.port
-
     def list_balancer_hosts(self, directory: Path, nodes: Sequence[NodeLocation]) -> Sequence[str]:
         machines = read_settings(directory / self.settings_file, SwarmSettings).machines
         return [machine for node in nodes if (machine := machines.get(node.name, node.machine))]
-
-    def list_warnings(self, cluster: ClusterDescription) -> Sequence[str]:
-        return docker.list_subnet_warnings(
-            cluster, read_settings(cluster.directory / self.settings_file, SwarmSettings)
-        )
-
-    def read_named_disks(self, directory: Path) -> Mapping[str, str]:
-        return read_settings(directory / self.settings_file, SwarmSettings).disks
 
     def render_files(self, cluster: ClusterDescription) -> Mapping[str, bytes]:
         settings = read_settings(cluster.directory / self.settings_file, SwarmSettings)

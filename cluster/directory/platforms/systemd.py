@@ -44,7 +44,9 @@ _DEFAULT_NAME = "swoosh"
 _PREFIX_IN_UNITS = re.compile(r"(?<!bin/)(?<!`)\bswoosh\b(?!\.)")
 """Matches the word in the names of units, users and folders, but not the program or `swoosh.toml`."""
 _PEER_OFFSET = PEER_PORT - HTTP_PORT
-_Folder = Annotated[str, msgspec.Meta(pattern=r"^/[\w./-]+$")]
+_Folder = Annotated[
+    str, msgspec.Meta(pattern=r"^/[\w./-]+$", description="an absolute path of letters, digits and . _ - /")
+]
 
 
 class SystemdSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -23,6 +23,7 @@ from swoosh.client import ClientError, Key, Outcome
 from swoosh.errors import ChartError
 from swoosh.hlc import format_timestamp
 from swoosh.regions.registry import ROUTE_MODES, RolloutPlan
+from swoosh.settings_errors import convert_settings
 from swoosh.text import replace_unprintable
 
 STATUS_COLUMNS = ("PART", "ROUTE", "COMPARED", "DIFFERENCES", "LACKS FOR A SWITCH")
@@ -234,10 +235,10 @@ async def _propose_rollout_step(
 
 def _read_rollout_plan(path: Path) -> RolloutPlan:
     try:
-        plan = msgspec.convert(parse_strict_yaml(read_user_file(path), str(path)), RolloutPlan)
+        plan = convert_settings(parse_strict_yaml(read_user_file(path), str(path)), RolloutPlan)
     except ChartError as error:
         exit_with_error(str(error))
-    except msgspec.ValidationError as error:
+    except ValueError as error:
         exit_with_error(f"{path}: {error}")
     for sign, stop in plan.stop.items():
         if stop.source not in STOP_SIGN_SOURCES:

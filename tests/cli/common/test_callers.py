@@ -92,7 +92,7 @@ async def test_a_named_cluster_keeps_endpoints_key_and_token(
     other = await typed("projects", "--cluster", "nope")
     assert other.exit_code == 2 and "known clusters: lab" in other.stderr
     file.write_text("endpoint = 1")
-    assert "unknown field `endpoint`" in (await typed("projects", "--cluster", "lab")).stderr
+    assert "unknown key endpoint;" in (await typed("projects", "--cluster", "lab")).stderr
 
 
 async def test_a_typed_endpoint_gets_nothing_of_the_repository_s_cluster(

@@ -151,7 +151,7 @@ def test_unknown_variable_gives_a_notice(file: Path) -> None:
         ("[raft]\nheartbeat_ms = 'fast'", r"raft\.heartbeat_ms"),
         ("[raft]\nelection_min_ms = 60", "election_min_ms"),
         ("[raft]\nheartbeat_ms = 200", "3 x heartbeat_ms < election_min_ms"),
-        ("[log]\nkeep_entries = 0", r"log\.keep_entries: Expected `int` >= 1"),
+        ("[log]\nkeep_entries = 0", r"log\.keep_entries: expected a whole number of at least 1"),
         ("[http]\nlisten = '127.0.0.1'", r"http\.listen: expected host:port"),
         ("[http]\nlisten = '127.0.0.1:70000'", r"http\.listen: expected host:port"),
         ("[members]\nnode-1 = '.cluster.local:7001'", r"members\.node-1: expected host:port"),
@@ -246,7 +246,7 @@ def test_the_error_about_a_key_in_the_wrong_table_says_where_it_belongs(file, ta
 
 def test_value_in_place_of_a_table_is_reported_despite_a_variable(file: Path) -> None:
     file.write_text("raft = 1\n" + file.read_text())
-    with pytest.raises(Misconfigured, match="raft: Expected `object`, got `int`"):
+    with pytest.raises(Misconfigured, match="raft: expected a table with the keys heartbeat_ms"):
         config.load_config(file, {"SWOOSH_RAFT_HEARTBEAT_MS": "50"})
 
 
