@@ -95,6 +95,14 @@ def test_options_for_one_run_are_refused(option):
     assert result.exit_code == 2 and option.partition("=")[0] in result.output
 
 
+def test_a_service_has_the_strict_sandbox_by_default(atlas, monkeypatch):
+    requests = []
+    monkeypatch.setattr("cluster.cli.agents.up._run_up_with_options", requests.append)
+    result = CliRunner().invoke(up, [str(atlas.path), "--service", "--agent", "claude"])
+    assert result.exit_code == 0, result.output
+    assert "--sandbox strict" in " ".join(requests[0].list_options_for_restart())
+
+
 async def test_only_old_caches_and_the_work_on_tasks_that_were_merged_long_ago_are_removed(home, atlas):
     clock = SystemClock()
     states = {"old": ("MERGED", 0), "new": ("MERGED", clock.wall_us() // 1000), "dropped": ("DROPPED", 0)}
