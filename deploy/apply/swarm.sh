@@ -27,12 +27,18 @@ is_port_usable() {
     return 1
 }
 
+list_usable_machines() { docker node ls --format '{{.Hostname}} {{.Status}} {{.Availability}}' | sed -n 's/ Ready Active$//p'; }
+
 # Swarm cannot change whether a service runs on every machine.
 remove_if_mode_differs() {
     mode=$(docker service ls --filter "label=$stack" --format '{{.Name}}={{.Mode}}')
     mode=$(look_up "${name}_$1" "$mode")
     if [ -n "$mode" ] && ! grep -q "^ *mode: $mode$" "generated/stack/$1.yaml"; then
-        echo "Replacing the load balancer, which closes its port for a moment"
+        for machine in $(list_usable_machines); do # or the port would stay closed during the download
+            echo "Pulling the image on $machine"
+            run_job --constraint "node.hostname == $machine" --entrypoint true "$image" || echo "Warning: $machine cannot run $image." >&2
+        done
+        echo "Replacing the load balancer, which closes its port for up to a minute"
         remove_service "$1"
     fi
 }
@@ -54,6 +60,7 @@ list_services() {
 explain_failure() {
     docker service ps --no-trunc --format '{{.Node}} {{.CurrentState}} {{.Error}}' "${name}_$1" || true
     echo "Its log: docker service logs ${name}_$1"
+    echo "\`Preparing\` means that Docker still pulls the image. To wait longer, set WAIT_SECONDS."
     echo "If its machine is lost, name another under \`machines\` in docker.yaml, or go on without it: ALLOW_OUTAGE=1"
 }
 
@@ -118,7 +125,7 @@ require_machine() { # MACHINE SERVICE
 label_machine() {
     labelled=$(docker node ls --quiet --filter "node.label=$1")
     [ -z "$labelled" ] || return 0
-    usable=$(docker node ls --format '{{.Hostname}} {{.Status}} {{.Availability}}' | sed -n 's/ Ready Active$//p')
+    usable=$(list_usable_machines)
     taken=$(docker node ls --filter node.label=swoosh --format '{{.Hostname}}')
     machine=$(echo "$usable" | grep -ivxF "$(printf '%s\n' / $3 $taken)" | head -n 1)
     if [ -z "$machine" ]; then

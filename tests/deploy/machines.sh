@@ -42,7 +42,8 @@ install_debian() {
     : > etc/apt/sources.list
     printf '[global]\nno-index = true\nfind-links = /share/wheels\n' > etc/pip.conf
     { echo 127.0.0.1 localhost; echo 192.0.2.10 m0 registry.example; for n in {1..9}; do echo "192.0.2.1$n m$n"; done; } > etc/hosts
-    echo '{"insecure-registries": ["registry.example"]}' > etc/docker/daemon.json
+    # Without a name server of its own, Docker would try public ones.
+    echo '{"insecure-registries": ["registry.example"], "dns": ["192.0.2.10"]}' > etc/docker/daemon.json
     echo '{version: 0.1, http: {addr: ":80"}, storage: {filesystem: {rootdirectory: /var/lib/docker-registry}}}' > etc/docker/registry/config.yml
     printf '[Unit]\nConditionHost=m0\n[Service]\nAmbientCapabilities=CAP_NET_BIND_SERVICE\n' > etc/systemd/system/docker-registry.service.d/m0.conf
     ssh-keygen -q -t ed25519 -N '' -C machines -f root/.ssh/id_ed25519

@@ -74,7 +74,7 @@ class Call:
             case ["info", *_]:
                 yield f"id-of-{self.context} {self.context}"
             case ["node", "ls", *_]:
-                yield "a"
+                yield "a Ready Active" if "Status" in last else "a"
             case ["ps", *_] | [_, "ls", *_]:
                 yield from self.list_docker_objects(self.words[1].replace("ps", "service"))
             case ["network", "inspect", "--format", _, *names]:

@@ -19,7 +19,7 @@ pytestmark = [
     pytest.mark.needs_root,
     needs("systemd-nspawn", "mmdebstrap", "ip", "ssh-keygen", "pip"),
 ]
-IMAGE = "--image registry.example/swoosh:1"
+IMAGE = "registry.example/swoosh:1"
 ADD_TLS = r"""
 openssl req -quiet -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout ca.key -out ca.crt
 openssl req -quiet -x509 -newkey rsa:2048 -nodes -subj /CN=s -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key \
@@ -68,7 +68,7 @@ def check_monitoring_and_chaos(machine):
 
 
 def check_compose():
-    run("m0", f"swoosh init c --for compose {IMAGE}; {ADD_TLS} mkdir /backups")
+    run("m0", f"swoosh init c --for compose --image {IMAGE}; {ADD_TLS} mkdir /backups")
     run("m0", "sed -i 's|^disks: .*|disks: {backup: /backups}|' c/docker.yaml")
     assert "Permission denied" in run("m0", "c/apply", code=1)
     run("m0", "swoosh bootstrap c; docker restart swoosh-backup-1")
@@ -96,16 +96,19 @@ def check_rehearsal_under_compose():
 
 
 def start_swarm():
+    # Three pulls on one busy host can take longer than apply waits for a node.
+    run("m1", f"printf 'm%s\\n' 1 2 3 | xargs -P 3 -I % ssh % docker pull --quiet {IMAGE}")
     join = "ssh $m docker swarm join --token $(docker swarm join-token -q worker) m1:2377"
     run("m1", f"docker swarm init; for m in m2 m3; do {join}; done; docker network create -d overlay chorus_net")
-    run("m1", f"swoosh init c --for swarm {IMAGE} --at m1 --at m2 --at m3; {ADD_TLS}")
+    run("m1", f"swoosh init c --for swarm --image {IMAGE} --at m1 --at m2 --at m3; {ADD_TLS}")
     run("m1", "sed -i 's/^network: .*/network: chorus_net/' c/docker.yaml")
 
 
 def check_swarm():
     run("m1", "c/apply; swoosh bootstrap c")
     check_monitoring_and_chaos("m1")
-    run("m1", f"swoosh init staging --for swarm {IMAGE}; sed -i 's/^name: .*/name: staging/' staging/docker.yaml")
+    run("m1", f"swoosh init staging --for swarm --image {IMAGE}")
+    run("m1", "sed -i 's/^name: .*/name: staging/' staging/docker.yaml")
     run("m1", "sed -i 's|10[0-9.]*/24|10.99.0.0/24|' staging/docker.yaml staging/config/swoosh.toml")
     assert "swoosh_swoosh publishes the port" in run("m1", "staging/apply", code=1)
     run("m1", "sed -i 's/^network: .*/network: chorus_net/' staging/docker.yaml")

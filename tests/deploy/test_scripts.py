@@ -78,6 +78,8 @@ def test_a_directory_changes_only_what_is_its_own(tmp_path, platform, kind, faul
         here.objects["service/swoosh_swoosh"] = {STACK: "swoosh", "swoosh.digest": "old", "Mode": "replicated"}
     assert "Applied." in here.run("apply", next="staging")
     assert f"{kind}/unused" not in here.objects and here.state["current"] == "staging"
+    if platform == "swarm":  # the port must not stay closed while a machine pulls the image
+        assert re.search("== a --entrypoint true .* service rm swoosh_swoosh", " ".join(here.state["calls"]), re.DOTALL)
 
     for script in ("apply.sh", "revision.sh", "fault.sh cause stop node-1"):
         assert re.search("production.*staging.*--move", here.run(f"generated/{script}", code=1))
