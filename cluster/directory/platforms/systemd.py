@@ -294,6 +294,7 @@ def _define_node(
         *_render_start(settings, f"{program} serve --config {settings.locate_bundle(config)}/swoosh.toml", keys),
         *(f"Environment={variable}={value}" for variable, value in variables.items()),
         *(() if name in settings.disks else ("StateDirectory=", f"StateDirectory={prefix} {folder}")),
+        "StateDirectoryMode=0700",  # an empty StateDirectory resets the unit's mode too
     ]
     return _Service(ServiceKind.NODE, f"{prefix}@{name}", machine, lines, {config: prefix, keys: "root"}, ports, name)
 
