@@ -1,7 +1,9 @@
 """The unit and the settings of `swoosh up --service`, and how a service cleans up. systemd's programs are scripts."""
 
+import asyncio
 import os
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 from click.testing import CliRunner
@@ -115,6 +117,20 @@ async def test_only_old_caches_and_the_work_on_tasks_that_were_merged_long_ago_a
         assert cache.exists() == is_kept
         os.utime(home.folder / "caches-cleared", (0, 0))
     assert atlas.git("branch", "--list", "swoosh/*").split() == ["swoosh/tasks/dropped", "swoosh/tasks/new"]
+
+
+@pytest.mark.parametrize("local_text", ["old", "edited on the runner"])
+async def test_the_checkout_follows_the_base_branch_unless_that_loses_changes(atlas, tmp_path, local_text):
+    atlas.commit({"Makefile": "old"})
+    atlas.git("clone", ".", str(clone := tmp_path / "clone"))
+    (clone / "Makefile").write_text(local_text)
+    atlas.commit({"Makefile": "new"})
+    board, clock = AsyncMock(), AsyncMock()
+    board.excerpt.return_value.board = BoardSnapshot(TaskRules(base=atlas.git("branch", "--show-current")), {})
+    clock.sleep.side_effect = asyncio.CancelledError
+    with pytest.raises(asyncio.CancelledError):
+        await periodic.keep_checkout_current(Mock(top=clone, git_folder=clone / ".git", remote="origin"), board, clock)
+    assert (clone / "Makefile").read_text() == local_text.replace("old", "new")
 
 
 async def test_the_log_is_rotated_without_a_restart(home, monkeypatch):
