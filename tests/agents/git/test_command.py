@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.git.command import TIMEOUT_SECONDS_BY_COMMAND, GitError, build_author_variables, run_git_in_folder
+from cluster.runtime.together import cancel_and_wait
 from tests.helpers.common.gits import Repository
 
 
@@ -84,7 +85,7 @@ async def test_a_cancelled_command_stops_its_hooks(tmp_path: Path) -> None:
         run_git_in_folder(atlas.path, "commit", "--allow-empty", "-m", "x", **build_author_variables("ada"))
     )
     await appears(atlas.path / "begun")
-    committing.cancel()
+    await cancel_and_wait([committing])
     await appears(atlas.path / "told")
 
 
