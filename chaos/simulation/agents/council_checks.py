@@ -72,7 +72,7 @@ class CouncilChecks:
         self._roles: dict[str, str] = {}
         """The role of each principal that the latest certificate has seated, unless it has lost its seat since."""
         self._submitted: Counter[tuple[str, str]] = Counter()
-        self._moved_at = self._seats_changed_at = 0.0
+        self._moved_at = self._seats_changed_at = self._quarantined_at = 0.0
         self._seats: object = None
         self.counts: Counter[str] = Counter()
         world.on_run.append(self._check_review_is_needed)
@@ -80,6 +80,8 @@ class CouncilChecks:
     def on_entry(self, before: BoardSnapshot, records: Sequence[WalRecord], regions: ProjectRegions) -> None:
         """Check an entry of the log, which has led to ``regions``."""
         accepted: list[str] = []
+        if regions.policy.quarantined:
+            self._quarantined_at = self._world.now
         for record in records:
             self._follow(record, regions)
             if record.transition_name == "TASK_CLAIMED":
@@ -220,6 +222,9 @@ class CouncilChecks:
             self._seats, self._seats_changed_at = council.seats, self._world.now
 
     def _was_calm_since(self, moment: float) -> bool:
+        """Return whether nothing may have stopped an agent. Merged secrets cause quarantines that no plan lists."""
+        if self._quarantined_at >= moment:
+            return False
         return not self._world.troubled_until or self._world.troubled_until + SETTLE_SECONDS < moment
 
     def _list_runs(self, role: AttemptRole, task: str | None = None) -> list[ProgramRun]:
