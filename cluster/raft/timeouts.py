@@ -99,6 +99,7 @@ class AdaptiveTimeouts:
         )
 
     def _count_syncs_per_round_trip(self, peers: Sequence[str]) -> int:
+        """Return how many entries may be in flight without keeping this node's disk busy all the time."""
         usual = self.delays.find_round_trip_to_majority(peers, lambda link: link.minimum)
         if usual < LONG_ROUND_TRIP_SECONDS:
             return 1

@@ -27,8 +27,10 @@ from swoosh.client.transport import (
 PROBE_INTERVAL_SECONDS = 1.0
 PROBE_TIMEOUT_SECONDS = 1.5
 """Together with the interval, this exceeds the timeout for connecting, after which a request is certainly not sent."""
-PROBE_SECONDS_MAX, RECENT_SECONDS = 6.0, 20.0
-"""After slow responses, probes begin later and wait longer: at most so many seconds, and for so long."""
+PROBE_SECONDS_MAX = 6.0
+"""After slow responses, the delay before the first probe and each probe's timeout grow up to this limit."""
+RECENT_SECONDS = 20.0
+"""Slow responses no longer count once the last response is this old."""
 
 
 class _ProbeResult(Enum):
