@@ -167,7 +167,7 @@ control_container() {
     if [ "$machine" = "$(docker info --format '{{.Name}}')" ]; then
         docker "$2" "$container"
     else
-        ssh -n -o BatchMode=yes -o ConnectTimeout=5 -- "$machine" docker "$2" "$container"
+        ssh -n -o BatchMode=yes -o ConnectTimeout=5 -o ServerAliveInterval=15 -- "$machine" docker "$2" "$container"
     fi
 }
 

@@ -218,6 +218,16 @@ def test_ansible_accepts_the_playbooks_and_inventories(secured):
     run(*words, cwd=secured["systemd"].parent, env=os.environ | {"LC_ALL": "C.UTF-8"})
 
 
+@pytest.mark.system
+@needs("ansible-playbook")
+def test_ssh_sends_keepalives(secured, tmp_path):
+    (ssh := tmp_path / "ssh").write_text('#!/bin/sh\necho "$@" >> "$0.calls"; exit 255\n')
+    ssh.chmod(0o755)
+    variables = os.environ | {"LC_ALL": "C.UTF-8", "ANSIBLE_SSH_EXECUTABLE": str(ssh)}
+    run("sh", "-c", "! sh generated/revision.sh 2>&1", cwd=secured["systemd"].parent, env=variables)
+    assert "-o ServerAliveInterval=15" in ssh.with_suffix(".calls").read_text()
+
+
 @pytest.mark.slow
 def test_an_edit_changes_only_the_services_that_it_concerns(tmp_path):
     directory = make_directory(tmp_path / "cluster", "swarm")

@@ -160,6 +160,12 @@ def check_rehearsal_under_systemd():
     assert describe_first_cluster() == before
 
 
+def check_apply_after_a_power_cut():
+    run("m2", "cd c; sh generated/revision.sh")  # Ansible keeps its connections open for a minute
+    control("off", "m3")
+    assert "[m3]: UNREACHABLE" in run("m2", "timeout 300 c/apply", code=4)
+
+
 def test_each_platform_is_monitored_and_survives_faults_and_mistakes():
     """This is one test, since there is one set of machines."""
     control("down")
@@ -173,5 +179,6 @@ def test_each_platform_is_monitored_and_survives_faults_and_mistakes():
         check_loss_of_the_only_manager()
         check_systemd()
         check_rehearsal_under_systemd()
+        check_apply_after_a_power_cut()
     finally:
         control("down")

@@ -137,6 +137,9 @@ class Systemd(Platform):
 # The nodes' machines are added by themselves. Variables such as ansible_user work as usual.
 all:
   vars:
+    # Without keepalives, apply would keep waiting for a machine that has lost power.
+    ansible_ssh_extra_args: -o ServerAliveInterval=15
+
     swoosh:
       # Choose this before the first apply. A second cluster on the same machines needs its own name and port, and other
       # ports for its nodes: swoosh init --at HOST:8081. With the name staging, its units, users and folders have
