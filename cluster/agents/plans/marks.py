@@ -40,7 +40,7 @@ _NON_CAPTURING_SETTING_PATTERN = re.sub(r"\?P<\w+>", "?:", _SETTING_PATTERN.patt
 _MARK_PATTERN = (
     rf"\{{(?:#(?P<name>[^\s{{}}]++)\s*+|(?={_KEY_PATTERN}))(?P<settings>(?:{_NON_CAPTURING_SETTING_PATTERN})*)\}}"
 )
-_MALFORMED_MARK_PATTERN = rf"\{{(?:\s*+#|{_KEY_PATTERN})(?:[^{{}}`]*+\}}|[^\s{{}}`]*+)"
+_MALFORMED_MARK_PATTERN = rf"\{{(?:\s*+#|{_KEY_PATTERN}|\w++=)(?:[^{{}}`]*+\}}|[^\s{{}}`]*+)"
 _CODE_OR_MARK_PATTERN = re.compile(
     rf"{CODE_SPAN_PATTERN}|(?<!\\)(?:(?P<mark>{_MARK_PATTERN})|(?P<broken>{_MALFORMED_MARK_PATTERN}))"
 )

@@ -85,6 +85,7 @@ def test_a_mark_that_cannot_be_read_is_refused_unless_its_item_is_done(mark):
         "## [ ] Lost",
         "        - [ ] Lost",
         "- [ ] Go {#go afer=a} on",
+        "- [ ] Go {afer=a}",
         "- [ ] Go { #go }",
         "- [ ] Go (depends on a)",
         "```\n- [ ] Lost",
