@@ -16,7 +16,7 @@ from typing import Annotated, Any, ClassVar
 import msgspec
 from msgspec.structs import replace
 
-from cluster.config.values import Address, Misconfigured, format_address
+from cluster.config.values import Address, Misconfigured, format_address, require_host
 from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url
 from cluster.directory.platforms.bundles import Bundle, bundle_file_set, compute_short_digest
 from cluster.directory.platforms.platform import (
@@ -88,6 +88,7 @@ class DockerSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
     overrides: dict[ServiceKind, Definition] = {}
 
     def __post_init__(self) -> None:
+        require_host("host", self.host)
         try:
             ip_network(self.subnet, strict=False)
         except ValueError:

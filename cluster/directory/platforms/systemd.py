@@ -18,7 +18,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
-from cluster.config.values import Address, Misconfigured, format_address, is_host_and_port, parse_address
+from cluster.config.values import Address, Misconfigured, format_address, is_host_and_port, parse_address, require_host
 from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url, is_ip_address, render_balancer
 from cluster.directory.platforms.bundles import Bundle, bundle_file_set, compute_short_digest
 from cluster.directory.platforms.platform import (
@@ -65,6 +65,7 @@ class SystemdSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     wheel: str | None = None
 
     def __post_init__(self) -> None:
+        require_host("host", self.host)
         # A user's name has at most 31 characters. With hyphens, `a-helper` would get the folder of the helper of `a`.
         if not re.fullmatch(r"[a-z0-9_]{1,15}", self.name):
             raise ValueError("name: expected up to 15 lower-case letters, digits and underscores")
