@@ -76,7 +76,7 @@ def _find_inner_errors(value: object, kind: Any, key: str, advise: KeyAdvice) ->
             for name, entry in table.items():
                 inner = _join_keys(key, name)
                 if _find_refusal(name, name_kind):
-                    yield f"{inner}: expected as the key {_describe_type(names)}{_describe_mistake(name, name_kind)}"
+                    yield f"{inner}: the key must be {_describe_type(names)}{_describe_mistake(name, name_kind)}"
                 for error in find_settings_errors(entry, entry_kind, inner, advise):
                     yield error if isinstance(entry, dict) else error + advise(str(name))
         case list() as items, inspect.CollectionType(), (item_kind, *_):

@@ -24,6 +24,7 @@ them in ordinary text.
 _TOO_DEEP, _TOO_LONG = "it is nested too deeply", "a number has too many digits"
 _TOML_ERROR_PATTERN = re.compile(r"(.*) \(at (?:line (\d+), column \d+|end of document)\)")
 _TOML_ERROR_REWORDINGS = {
+    "Cannot declare": "the table is there twice; move these keys into the first one",
     "Cannot overwrite a value": "the key is there twice",
     "Invalid value": "this is no value; text needs quotes",
 }
@@ -118,7 +119,8 @@ def parse_toml(text: str) -> dict[str, Any]:
     except tomllib.TOMLDecodeError as error:
         found = _TOML_ERROR_PATTERN.fullmatch(str(error))
         cause, line = found.groups() if found else (str(error), None)
-        raise ValueError(f"line {line or len(text.splitlines())}: {_TOML_ERROR_REWORDINGS.get(cause, cause)}") from None
+        cause = _TOML_ERROR_REWORDINGS.get(cause.partition(" (")[0], cause)
+        raise ValueError(f"line {line or len(text.splitlines())}: {cause}") from None
     except ValueError:
         raise ValueError(_TOO_LONG) from None
     except RecursionError:

@@ -6,7 +6,7 @@ Every unknown key and every wrong value is an error: a setting that is silently 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
@@ -62,14 +62,17 @@ def read_config_file(path: Path, environment: Mapping[str, str] | None) -> Parse
     variables = os.environ if environment is None else environment
     document = read_toml(path)
     notices = tuple(_apply_env_overrides(document, variables))
-    faults = list(find_settings_errors(document, ConfigFile, advise=_suggest_table_for_key))
-    if faults:
-        places = {key.name: name for name, key in _map_variables_to_keys().items() if variables.get(name)}
-        raise Misconfigured("\n".join(f"{places.get(fault.partition(':')[0], path)}: {fault}" for fault in faults))
+    _raise_if_any(find_settings_errors(document, ConfigFile, advise=_suggest_table_for_key), path, variables)
     file = msgspec.convert(document, ConfigFile)
-    if faults := list(file.faults()):
-        raise Misconfigured("\n".join(faults))
+    _raise_if_any(file.faults(), path, variables)
     return ParsedConfigFile(file, notices, variables.get(_CREDENTIALS_DIRECTORY_VARIABLE, ""))
+
+
+def _raise_if_any(errors: Iterable[str], path: Path, variables: Mapping[str, str]) -> None:
+    """Raise ``Misconfigured`` with all ``errors``, each after the variable or the file that has set its key."""
+    places = {key.name: name for name, key in _map_variables_to_keys().items() if variables.get(name)}
+    if lines := [f"{places.get(error.partition(':')[0], path)}: {error}" for error in errors]:
+        raise Misconfigured("\n".join(lines))
 
 
 def read_toml(path: Path) -> dict[str, Any]:

@@ -274,7 +274,7 @@ def _find_rule_verdict(rule: SecretRule, lines: tuple[VerdictLine, ...]) -> Find
     for line in lines:
         if line.applies_to_rule(rule):
             return line.verdict
-    raise Malformed(f"no verdict for rule {rule.name} of severity {rule.severity}: add a line, or the tag secret")
+    raise Malformed(f"no verdict for rule {rule.name} of severity {rule.severity}: add [[verdicts]], or the tag secret")
 
 
 BUILT_IN = SecretPolicy()

@@ -18,7 +18,7 @@ those keys within seconds, as well as the files that they name. It also reloads 
 - Each key is shown with its default value. If none is shown, the default is empty. If no type is shown, the key takes a
   string.
 - Paths are relative to the directory that contains the file.
-- A node does not start if the file has an invalid value or an unknown key. The error message lists every problem.
+- A node does not start if the file has an invalid value or an unknown key. The error message names the keys.
 - An environment variable overrides a string or number in the file. For example, `SWOOSH_HTTP_LISTEN` sets
   `http.listen`. The node ignores a `SWOOSH_` variable that is unknown or empty, and logs a notice.
 - The file contains no secrets. Keys and tokens are kept in [sealed (encrypted) files](../security.md#secrets), which it

@@ -28,7 +28,7 @@ def explain(document, kind):
     [
         ({"image": "a b"}, "image: expected the name of an image, such as registry.example/swoosh:1"),
         ({"disks": {"node-1": "~/a"}}, "disks.node-1: expected the name of a volume, or a path that begins with"),
-        ({"overrides": {"x": {}}}, "overrides.x: expected as the key 'node', 'balancer', 'helper' or 'backup'"),
+        ({"overrides": {"x": {}}}, "overrides.x: the key must be 'node', 'balancer', 'helper' or 'backup'"),
         ({"port": "80"}, "port: expected a whole number from 1 to 65535, without quotes"),
         ({"helper_options": ["--jobs", 2]}, "helper_options[1]: expected text, in quotes"),
         ({"network": [], "disks": None}, "network: expected text; disks: expected a table of keys and values"),

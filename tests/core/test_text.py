@@ -44,13 +44,14 @@ def test_other_text_is_refused_with_the_cause(data: bytes, why: str) -> None:
         (text.parse_json, '{"a": {"b": 1, "b": 2}}', "the field 'b' is there twice"),
         (text.parse_json, "[" * 100_000, ("it is nested too deeply", "line 1: ")),  # that depends on the stack's size
         (text.parse_json, DIGITS, "a number has too many digits"),
+        (text.parse_toml, "[a]\n[a]", "line 2: the table is there twice; move these keys into the first one"),
         (text.parse_toml, "a = 1\na = 2", "line 2: the key is there twice"),
         (text.parse_toml, "a = 1\na = 2\n", "line 2: the key is there twice"),
         (text.parse_toml, "\nnode = n1", "line 2: this is no value; text needs quotes"),
         (text.parse_toml, "a = " + "[" * 100_000, "it is nested too deeply"),
         (text.parse_toml, "a = " + DIGITS, "a number has too many digits"),
     ],
-    ids=range(13),
+    ids=range(14),
 )
 def test_a_fault_names_its_line_and_cause(parse: Callable[[str], Any], written: str, fault) -> None:
     with pytest.raises(ValueError) as found:

@@ -154,12 +154,14 @@ def _parse_endpoints_option(ctx: click.Context, parameter: click.Parameter, text
     Unless the option is on the command line, prefer the endpoints of the selected cluster. One value may list several
     endpoints, separated by spaces or commas.
     """
+    place = "'--endpoint'"
     if not known_clusters.is_on_command_line(ctx, parameter):
-        texts = known_clusters.get_selected_cluster(ctx).endpoints or texts
+        stored = known_clusters.get_selected_cluster(ctx).endpoints
+        texts, place = (stored, "endpoints in the cluster's file") if stored else (texts, "SWOOSH_ENDPOINTS")
     try:
         endpoints = [parse_endpoint(part) for text in texts for part in text.replace(",", " ").split()]
     except Invalid as error:
-        raise click.BadParameter(str(error)) from None
+        raise click.BadParameter(str(error), param_hint=place) from None
     return known_clusters.pin_loopback_endpoints(endpoints, known_clusters.get_directory_endpoints(ctx))
 
 

@@ -91,6 +91,8 @@ async def test_a_named_cluster_keeps_endpoints_key_and_token(
     assert paused.exit_code == 0, paused.output
     other = await typed("projects", "--cluster", "nope")
     assert other.exit_code == 2 and "known clusters: lab" in other.stderr
+    file.write_text('endpoints = ["http://127.0.0.1:88000"]')
+    assert "endpoints in the cluster's file" in (await typed("projects", "--cluster", "lab")).stderr
     file.write_text("endpoint = 1")
     assert "unknown key endpoint;" in (await typed("projects", "--cluster", "lab")).stderr
 

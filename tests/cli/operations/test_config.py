@@ -250,6 +250,14 @@ def test_value_in_place_of_a_table_is_reported_despite_a_variable(file: Path) ->
         config.load_config(file, {"SWOOSH_RAFT_HEARTBEAT_MS": "50"})
 
 
+def test_a_wrong_address_is_reported_with_the_place_that_has_set_it(file):
+    file.write_text(file.read_text().replace('listen = "', 'listen = "http://'))
+    with pytest.raises(Misconfigured) as found:
+        config.load_config(file, {"SWOOSH_PEER_LISTEN": "8180"})
+    places = [line.split(": ")[:2] for line in str(found.value).splitlines()]
+    assert places == [[str(file), "http.listen"], ["SWOOSH_PEER_LISTEN", "peer.listen"]]
+
+
 def test_every_key_is_listed() -> None:
     keys = {key.name: key for table in config.list_config_tables() for key in table.keys}
     assert keys["log.keep_entries"][1:] == ("integer", "10000", ">= 1", "SWOOSH_LOG_KEEP_ENTRIES", False)
