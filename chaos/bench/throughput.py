@@ -113,7 +113,8 @@ def compute_etcd_spreads(*parts: cpu_time.Rounds) -> dict[str, float]:
     for part in parts:
         for title, row in part.items():
             workload = AGENTS.title if title in (BALANCED_AGENTS.title, SPREAD_AGENTS.title) else title
-            if completed := [each for each in row.get(ETCD, ()) if each.rate]:
+            # The kernel counts CPU time in ticks, so a very short turn may have none.
+            if completed := [each for each in row.get(ETCD, ()) if each.cpu_us > 0]:
                 times.setdefault(workload, []).append(medians(completed).cpu_us)
     return {workload: max(each) / min(each) - 1 for workload, each in times.items() if len(each) > 1}
 

@@ -402,7 +402,7 @@ def test_etcds_time_for_a_workload_is_compared_between_all_parts():
         return {"etcd": [Figures(1.0, 1.0, 1.0, cpu_us, 0.0, 0.0)]}
 
     cpu = {"20 agents on one project": row(600), "20 agents through HAProxy": row(400), "reads": row(100)}
-    spreads = throughput.compute_etcd_spreads(cpu, {"reads": row(125), "batches": row(1)})
+    spreads = throughput.compute_etcd_spreads(cpu, {"reads": row(125), "batches": row(1)}, {"reads": row(0)})
     assert spreads == {"20 agents on one project": 0.5, "reads": 0.25}
 
 
