@@ -61,6 +61,7 @@ async def conduct(seconds: float, directory: Path) -> RunVerdict:
         async with _leader_alone(nodes, host) as (changes, reads):
             watching = asyncio.create_task(host.watch())
             first = await measure(changes[:PEAK_CALLERS], nodes.pids, PEAK_SECONDS)
+            await host.is_measured.wait()
             host.take_as_usual()
             print(f"peak: {_describe_peak(first)}", flush=True)
 

@@ -45,6 +45,7 @@ class Host:
 
     def __init__(self) -> None:
         self.speeds = [1.0]
+        self.is_measured = asyncio.Event()
         self._usual = 1.0
         self._cores = sorted(os.sched_getaffinity(0))
 
@@ -71,9 +72,10 @@ class Host:
             end = ticks()
             stolen = (end.stolen - start.stolen) / max(1, end.total - start.total)
             self.speeds.append((1 - stolen) * min(map(mean, rates.values())) / self._usual)
+            self.is_measured.set()
 
     def take_as_usual(self) -> None:
-        """Compare from now on with the speed until now. Call it once."""
+        """Compare from now on with the speed until now. Call it once, after ``is_measured`` is set."""
         self._usual, self.speeds = mean(self.speeds[1:]), [1.0]
 
     @property

@@ -82,6 +82,7 @@ async def test_the_speed_of_the_host_falls_with_slow_work_and_with_stolen_time(m
     watched = host.Host()
 
     def look() -> host.Ticks:
+        assert watched.is_measured.is_set() == (len(ticks) <= 7)
         if len(ticks) == 7:  # the first window is over
             watched.take_as_usual()
         return ticks.pop(0)
