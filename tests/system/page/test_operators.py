@@ -95,7 +95,7 @@ async def a_refusal_is_explained(page):
 async def markup_stays_text(page):
     await expect(page.locator("#standing")).to_have_text(f"paused: {MARKUP}")
     await expect(page.locator("#brief")).to_have_text(MARKUP)
-    await expect(page).to_have_title("p07 – SWOOSH")
+    await expect(page).to_have_title("(1) p07 – SWOOSH")  # its pause needs a person
     await expect(page.locator("main script, main img")).to_have_count(0)
 
 

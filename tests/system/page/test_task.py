@@ -168,7 +168,7 @@ async def test_typed_text_survives_a_reload_a_lost_answer_and_a_refusal(up, page
         await route.fetch()
         await route.abort("timedout")
 
-    await page.route("**/local/actions/message", lose_the_answer, times=1)
+    await page.route("**/local/actions/message?*", lose_the_answer, times=1)
     await field.press("Enter")
     await expect(page.get_by_text("it is unknown whether this was done")).to_be_visible()
     await page.reload()
