@@ -178,6 +178,16 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="SwooshDiskSlow", instance="a"}', value: 1}]
 
+  - name: a link that stays slow, and one that was slow for a moment
+    interval: 5s
+    input_series:
+      - {series: 'swoosh_slow_part_seconds{job="swoosh", instance="a", part="link", peer="c"}', values: 0.8x40}
+      - {series: 'swoosh_slow_part_seconds{job="swoosh", instance="b", part="link", peer="c"}', values: 0.8x4 stale}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing", alertname="SwooshNodeSlow"})
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="SwooshNodeSlow", instance="a"}', value: 1}]
+
   - name: no node answers at all
     interval: 5s
     input_series:

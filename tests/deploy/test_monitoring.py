@@ -15,6 +15,7 @@ from cluster.telemetry.metrics import EXAMPLE_BOARDS, Gauges, Metrics
 from tests.helpers.needs import needs
 
 ROOT = Path(__file__).resolve().parents[2]
+RULE_TESTS = [Path(__file__).with_name(name) for name in ("alerts.yml", "promises.yml")]
 ALERTS = ROOT / "deploy" / "prometheus" / "alerts.yml"
 GRAFANA = ROOT / "deploy" / "grafana"
 
@@ -32,9 +33,11 @@ def promtool(*arguments: str | Path) -> None:
 @pytest.mark.extended
 def test_each_alert_fires_for_its_fault_only() -> None:
     promtool("check", "config", ALERTS.with_name("prometheus.yml"))
-    files = [Path(__file__).with_name(name) for name in ("alerts.yml", "promises.yml")]
-    promtool("test", "rules", *files)
-    tested = "".join(file.read_text() for file in files)
+    promtool("test", "rules", *RULE_TESTS)
+
+
+def test_each_alert_has_a_test():
+    tested = "".join(file.read_text() for file in RULE_TESTS)
     assert [rule["alert"] for rule in rules() if f'alertname="{rule["alert"]}"' not in tested] == []
 
 
