@@ -10,7 +10,7 @@ from dataclasses import replace
 from cluster.agents.forges.interface import Forge, ForgeError, ForgeItemNotFound
 from cluster.agents.forges.policy.items import ForgeEvent, ForgeIssue, ForgeRepository
 from cluster.agents.issues.policy.commands import is_acceptance
-from cluster.agents.issues.policy.issue_tasks import get_unmerged_pull_request
+from cluster.agents.issues.policy.issue_tasks import get_unmerged_pull_request, hash_title_and_text
 from cluster.agents.issues.policy.issue_view import IssueView
 from cluster.network.received_text import sanitize_text
 from cluster.network.repositories import normalize_repository_address
@@ -50,6 +50,8 @@ class IssueReader:
         self._listed: set[int] = set()
         self._known: dict[int, tuple[tuple[ForgeEvent, ...], ForgeIssue]] = {}
         """The events of each issue that was viewed, and the newest copy of the issue that was read after them."""
+        self._approved: dict[int, tuple[ForgeEvent, str]] = {}
+        """The label event of each outsider's issue, and the hash of the text that it has approved."""
         self._since_ms, self._sweep_at, self._sweeps = 0, clock.monotonic(), 0
         self._deletion_check_at = clock.monotonic() + DELETION_CHECK_SECONDS
 
@@ -110,6 +112,7 @@ class IssueReader:
         first = self._sweeps * UNLABELLED_LOOKUPS_PER_SCAN % max(len(unlabelled), 1)
         missing = (self._listed - numbers).union(unlabelled[first : first + UNLABELLED_LOOKUPS_PER_SCAN])
         self._known = {number: each for number, each in self._known.items() if number not in missing}
+        self._approved = {number: each for number, each in self._approved.items() if number not in missing}
         news = dict.fromkeys(missing, False) | self._record_changed_issues([*recent, *labelled])
         self._since_ms = max([self._since_ms, since_ms, *(each.updated_ms for each in recent)])
         self._listed, self._sweeps = numbers, self._sweeps + 1
@@ -155,10 +158,21 @@ class IssueReader:
             frozenset([login for login in sorted(people) if await self._forge.has_write_access(login)]),
         )
         if view.trusted_label_event and view.needs_edit_history(None if task and task.brief else task):
-            return replace(
-                view, is_unedited=not await self._forge.may_be_edited_since(issue, view.trusted_label_event.at_ms)
-            )
+            return replace(view, is_unedited=await self._is_unedited(issue, view.trusted_label_event))
         return view
+
+    async def _is_unedited(self, issue: ForgeIssue, label_event: ForgeEvent) -> bool:
+        """Return whether the issue has the title and text that it had at ``label_event``.
+
+        Remember a text that the forge has confirmed. In a private repository, Gitea cannot confirm it again after any
+        comment, including the one with which a runner reserves the issue.
+        """
+        version = label_event, hash_title_and_text(issue.title, issue.text)
+        if self._approved.get(issue.number) != version:
+            if await self._forge.may_be_edited_since(issue, label_event.at_ms):
+                return False
+            self._approved[issue.number] = version
+        return True
 
     def _choose_label(self, issue: ForgeIssue, task: BoardTask | None) -> str:
         if task:
