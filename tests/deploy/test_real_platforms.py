@@ -160,10 +160,10 @@ def check_rehearsal_under_systemd():
     assert describe_first_cluster() == before
 
 
-def check_apply_after_a_power_cut():
+def check_ssh_after_a_power_cut():
     run("m2", "cd c; sh generated/revision.sh")  # Ansible keeps its connections open for a minute
     control("off", "m3")
-    assert "[m3]: UNREACHABLE" in run("m2", "timeout 300 c/apply", code=4)
+    assert "[m3]: UNREACHABLE" in run("m2", "cd c; timeout 200 sh generated/revision.sh")
 
 
 def test_each_platform_is_monitored_and_survives_faults_and_mistakes():
@@ -179,6 +179,6 @@ def test_each_platform_is_monitored_and_survives_faults_and_mistakes():
         check_loss_of_the_only_manager()
         check_systemd()
         check_rehearsal_under_systemd()
-        check_apply_after_a_power_cut()
+        check_ssh_after_a_power_cut()
     finally:
         control("down")
