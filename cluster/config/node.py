@@ -253,7 +253,7 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
             ),
             read_tokens=read_tokens or (UNMATCHABLE_READ_TOKENS if file.http.readers == "keys" else ()),
             hosts=frozenset(file.http.parse_host_names()),
-            policy=policy(files.resolve_and_mark_used(file.policy.file)) if file.policy.file else BUILT_IN,
+            policy=_load_policy(files, file.policy.file) if file.policy.file else BUILT_IN,
             outbound=replace(file.outbound, authorities=str(files.resolve_path(file.outbound.authorities) or "")),
             systems=tuple(
                 resolve_file_references(system, name, folder, files.decrypt_secret_file)
@@ -275,6 +275,13 @@ def _load_read_tokens(files: ReferencedFiles, name: str) -> tuple[SecretString, 
     lines = files.decrypt_secret_file("http.read_tokens", name).splitlines()
     found = (word for line in lines if not line.lstrip().startswith("#") for word in line.split())
     return tuple(map(SecretString, found)) or (UNMATCHABLE_READ_TOKENS if name else ())
+
+
+def _load_policy(files: ReferencedFiles, name: str) -> SecretPolicy:
+    try:
+        return policy(files.resolve_and_mark_used(name))
+    except Misconfigured as error:
+        raise Misconfigured(f"policy.file: {error}") from None
 
 
 def policy(path: Path) -> SecretPolicy:

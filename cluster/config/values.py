@@ -37,8 +37,8 @@ def is_host_and_port(text: str) -> bool:
 
 def require_host(key: str, text: str) -> None:
     """Raise ValueError unless ``text``, the value of ``key``, can be a host name or an IP address."""
-    if not _is_valid_host(text.strip("[]")):
-        raise ValueError(f"{key}: expected a host name or an IP address, without http:// or a port")
+    if not _is_valid_host(text):
+        raise ValueError(f"{key}: expected a host name or an IP address, without http://, brackets or a port")
 
 
 def _is_valid_host(text: str) -> bool:

@@ -9,6 +9,7 @@ from cluster.config import Misconfigured
 from cluster.directory.files import SHARED_CONFIG_FILE, finish_change
 from cluster.directory.per_node_directory import PerNodeDirectory
 from cluster.directory.platform_directory import PlatformDirectory
+from cluster.directory.platforms.platform import PlatformName
 from cluster.directory.summary import ClusterSummary
 from cluster.network.node_list import NODE_LIST_FILE_NAME
 from cluster.runtime.paths import exists
@@ -21,7 +22,11 @@ def open_directory(path: Path) -> PerNodeDirectory | PlatformDirectory:
         summary = ClusterSummary.read(path)
     except ValueError as error:
         raise Misconfigured(str(error)) from None
-    return PlatformDirectory(path, summary) if summary.platform else PerNodeDirectory(path, summary)
+    if not summary.platform:
+        return PerNodeDirectory(path, summary)
+    if summary.platform not in tuple(PlatformName):
+        raise Misconfigured(f"{path / NODE_LIST_FILE_NAME}: platform: expected one of {', '.join(PlatformName)}")
+    return PlatformDirectory(path, summary)
 
 
 def open_platform_directory(path: Path) -> PlatformDirectory:

@@ -255,6 +255,8 @@ def test_an_edit_changes_only_the_services_that_it_concerns(tmp_path):
         ("compose", "docker.yaml", "\nport:", "\nprot:", "unknown key prot;"),
         ("compose", "docker.yaml", "overrides: {", "overrides: {node: {environment: [A=b]}, ", "{NAME: VALUE}"),
         ("compose", "docker.yaml", "\nhost: ", "\nhost: http://a # ", "host: expected a host name"),
+        ("compose", "docker.yaml", "\nhost: ", "\nhost: '[::1]' # ", "without http://, brackets or a port"),
+        ("compose", "cluster.json", '"compose"', '"docker"', "platform: expected one of kubernetes, compose"),
         ("systemd", "inventory.yaml", " host: ", " host: a:8800 # ", "host: expected a host name"),
         ("swarm", "docker.yaml", "subnet: 10", "subnet: 1000", "IPv4 or IPv6 network"),
         ("swarm", "docker.yaml", "disks: {}", "disks: {node1: /mnt/a}", "correct or remove node1"),

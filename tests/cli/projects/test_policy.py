@@ -44,6 +44,9 @@ def test_a_node_reads_the_policy_its_configuration_names(tmp_path: Path, policy:
     policy.write_text(POLICY.replace("{8,64}", "+"))
     with pytest.raises(config.Misconfigured, match="acme"):
         config.load_config(path, {})
+    policy.unlink()
+    with pytest.raises(config.Misconfigured, match=r"policy\.file: .*policy\.toml"):
+        config.load_config(path, {})
 
 
 def test_a_scan_lists_places_and_its_exit_code_shows_the_result(tmp_path: Path, policy: Path) -> None:
