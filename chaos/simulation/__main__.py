@@ -205,6 +205,8 @@ def _mutants(subject: Subject, names: list[str], seeds: int, jobs: int) -> int:
             output.append(f"{subject.prefix}mutants", noted)
     if SearchOutcome.CRASHED in outcomes:
         print("A crash does not show that a checker finds the bug. Adapt its patch to today's code.")
+    if SearchOutcome.MISSED in outcomes:
+        print("For a bug that was not found, check that its patch still has an effect. Then try more --seeds.")
     return 0 if outcomes == {SearchOutcome.FOUND} else 1
 
 

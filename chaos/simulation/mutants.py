@@ -452,7 +452,7 @@ MUTANTS: dict[str, Mutant] = {
         "a record whose sink was silent is noted as delivered", _call_an_unanswered_record_delivered, seed=3
     ),
     "sleep-through-a-void-license": Mutant(
-        "a leader looks at its license only once a minute", _sleep_through_a_void_license, seed=6
+        "a leader looks at its license only once a minute", _sleep_through_a_void_license, seed=5
     ),
     "close-a-port-at-once": Mutant(
         "a connection that arrives as its port closes stays open",

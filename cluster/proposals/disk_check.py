@@ -66,18 +66,14 @@ class DiskMonitor:
         return self._is_sync_overdue()
 
     @property
-    def slow_sync_problem(self) -> str | None:
-        """Return a message if the current sync of the disk is slow, and otherwise None."""
+    def problem(self) -> str | None:
+        """Return a message if the disk is slow or low on space now, and otherwise None."""
         stalled_s = self._stalled_s()
         if stalled_s is not None and stalled_s >= SLOW_SYNC_SECONDS:
             return f"stalled: disk; a sync has taken {stalled_s:.1f} s so far"
+        if self.is_low:
+            return f"low disk space: {self.free_bytes // MIB} MiB free, {self._min_free_bytes // MIB} MiB are needed"
         return None
-
-    @property
-    def problem(self) -> str | None:
-        """Return a message if the disk is slow or low on space now, and otherwise None."""
-        low = f"low disk space: {self.free_bytes // MIB} MiB free, {self._min_free_bytes // MIB} MiB are needed"
-        return self.slow_sync_problem or (low if self.is_low else None)
 
     def compute_required_free_bytes(self, work_bytes: int) -> int:
         """Return how many bytes must be free before background work may write ``work_bytes`` to the disk.

@@ -9,9 +9,8 @@ from chaos.simulation.agents.council_checks import CouncilRule
 from chaos.simulation.agents.truth import Guarantee
 from chaos.simulation.mutants import Mutant
 from chaos.simulation.planting import substitute, wrap, wrap_rule
-from cluster.agents.councils.policy import cycle
 from cluster.agents.policy.scheduling import members
-from swoosh import catalog
+from swoosh import board_council, catalog
 from swoosh.board_council import BoardCouncil, ClaimObstacle
 from swoosh.regions.board import verdicts
 
@@ -52,7 +51,7 @@ def _refuse_verdicts_outside_review() -> None:
 
 
 def _wait_for_stuck_tasks() -> None:
-    substitute(cycle, "is_task_running", lambda task: task.state in ("CLAIMED", "STUCK"))
+    substitute(board_council, "is_task_running", lambda task: task.state in ("CLAIMED", "STUCK"))
     substitute(BoardCouncil, "list_tasks_held_up_by_phase", lambda *_: [])
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from chaos.simulation.mutants import Mutant
-from chaos.simulation.planting import substitute, wrap
+from chaos.simulation.planting import wrap
+from cluster.node.node import Node
 from cluster.proposals import disk_check
-from cluster.proposals.disk_check import DiskMonitor
 from cluster.providers.time_observer import TimeObserver
 from swoosh import observed_time
 from swoosh.entry import ProposalItem
@@ -47,10 +47,10 @@ def _refuse_changes_of_members() -> None:
 
 
 def _wait_for_members_with_low_disks() -> None:
-    slowness: Any = vars(DiskMonitor)["slow_sync_problem"]
-    substitute(
-        DiskMonitor, "slow_sync_problem", property(lambda self: slowness.fget(self) or ("low" if self.is_low else None))
-    )
+    def make(original: Any) -> Any:
+        return lambda self: self.disk.problem if self.disk.is_low else original(self)
+
+    wrap(Node, "_find_problem_as_member", make)
 
 
 MUTANTS: dict[str, Mutant] = {

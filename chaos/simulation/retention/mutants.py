@@ -114,7 +114,7 @@ MUTANTS: dict[str, Mutant] = {
         "one node keeps a removed record", _remove_less_on_one_node, kind="divergence", seed=0
     ),
     "erase-less-on-one-node": Mutant(
-        "one node keeps an erased brief", _erase_less_on_one_node, kind="divergence", seed=5
+        "one node keeps an erased brief", _erase_less_on_one_node, kind="divergence", seed=0
     ),
     "replay-without-the-period": Mutant(
         "a replay refuses the removals that the nodes have applied",
@@ -145,6 +145,6 @@ MUTANTS: dict[str, Mutant] = {
         "one node keeps its log and snapshots after an erasure",
         _skip_the_cleanup_on_one_node,
         kind="not erased",
-        seed=5,
+        seed=0,
     ),
 }
