@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from cluster import config
+from cluster.cli.operations import bootstrapping
 from cluster.cli.operations.bootstrapping import Bootstrapper, BootstrapRefused
 from cluster.http.listener import HttpListener
 from cluster.http.request import ListenerLimits
@@ -27,7 +28,7 @@ from cluster.runtime.together import cancel_and_wait
 from cluster.storage.bootstrap import Bootstrap, read_bootstrap
 from cluster.storage.kv import RocksKeyValue
 from swoosh.client import Key
-from swoosh.client.transport import HttpReply
+from swoosh.client.transport import HttpReply, RequestNotSent
 from swoosh.errors import Malformed
 from tests.helpers.node.terminal import swoosh
 from tests.http.conftest import described
@@ -97,6 +98,7 @@ def directory(tmp_path_factory):
 @pytest.fixture
 def machine(directory, tmp_path, monkeypatch):
     monkeypatch.setattr(waiting, "POLL_SECONDS", 0.005)
+    monkeypatch.setattr(bootstrapping, "PAUSE_SECONDS", 0.005)
     (tmp_path / "lost+found").mkdir()
     return Machine(directory, tmp_path)
 
@@ -135,35 +137,64 @@ def test_the_admin_of_one_project_cannot_bootstrap(machine):
         machine.node.carry_out(machine.sign(BootstrapStep.PREPARE))
 
 
+class ScriptedNodes:
+    """Answers a bootstrap as three nodes do. Those in `late` miss one request, and those in `failing` get no store."""
+
+    def __init__(self, machine, *, late=(), failing=()):
+        self.machine, self.late, self.failing = machine, set(late), failing
+        self.stores, self.phases, self.orders = {**machine.stores}, dict.fromkeys(machine.stores, StorePhase.EMPTY), []
+
+    async def request(self, method, url, *, headers, body, timeout):
+        node = headers[TARGET_NODE_HEADER]
+        if node in self.late:
+            self.late.remove(node)
+            raise RequestNotSent("connection refused")
+        if body:
+            self.orders.append(step := msgspec.json.decode(body, type=BootstrapOrder).order)
+            reached = StorePhase.COMMITTED if step is BootstrapStep.COMMIT else StorePhase.PREPARED
+            self.phases[node] = StorePhase.FAILED if node in self.failing else reached
+        disk = waiting.EmptyDiskStatus(self.stores[node], self.phases[node], 0)
+        state = {"bootstrap": self.machine.bootstrap.hash} if disk.phase == "committed" else {"empty_disk": disk}
+        health = {"node": node, "cluster_id": self.machine.settings.cluster_id, "missing": [], **state}
+        return HttpReply(200, {}, msgspec.json.encode(disk if body else health))
+
+    async def bootstrap(self, recorded=None, patience=0):
+        await Bootstrapper(
+            genesis=self.machine.node.genesis,
+            key=Key.generate(),
+            recorded=recorded,
+            record=print,
+            backup=None,
+            endpoints=["http://swoosh.test"],
+            transport=self,
+            clock=SystemClock(),
+            patience=patience,
+            report=print,
+        ).run()
+
+
 async def test_no_node_is_told_to_commit_while_another_cannot_prepare(machine):
-    phases, orders = dict.fromkeys(machine.stores, StorePhase.EMPTY), []
-
-    class Nodes:
-        async def request(self, method, url, *, headers, body, timeout):
-            node = headers[TARGET_NODE_HEADER]
-            if body:
-                orders.append(step := msgspec.json.decode(body, type=BootstrapOrder).order)
-                reached = StorePhase.COMMITTED if step is BootstrapStep.COMMIT else StorePhase.PREPARED
-                phases[node] = StorePhase.FAILED if node == "node-3" else reached
-            disk = waiting.EmptyDiskStatus(machine.stores[node], phases[node], 0)
-            health = {"node": node, "cluster_id": machine.settings.cluster_id, "missing": [], "empty_disk": disk}
-            return HttpReply(200, {}, msgspec.json.encode(disk if body else health))
-
-    bootstrapper = Bootstrapper(
-        genesis=machine.node.genesis,
-        key=Key.generate(),
-        recorded=None,
-        record=print,
-        backup=None,
-        endpoints=["http://swoosh.test"],
-        transport=Nodes(),
-        clock=SystemClock(),
-        patience=0,
-        report=print,
-    )
+    nodes = ScriptedNodes(machine, failing=["node-3"])
     with pytest.raises(BootstrapRefused, match="node-3 cannot make its store"):
-        await bootstrapper.run()
-    assert orders == [BootstrapStep.PREPARE] * 3
+        await nodes.bootstrap()
+    assert nodes.orders == [BootstrapStep.PREPARE] * 3
+
+
+async def test_an_interrupted_bootstrap_is_finished_although_a_node_that_lost_its_disk_answers_first(machine):
+    nodes = ScriptedNodes(machine, late=["node-2", "node-3"])
+    nodes.stores["node-1"], nodes.phases["node-2"] = "1" * 32, StorePhase.COMMITTED
+    with pytest.raises(BootstrapRefused, match="has begun, but with another store on node-1"):
+        await nodes.bootstrap(machine.bootstrap, patience=100)
+    assert list(nodes.phases.values()) == [StorePhase.EMPTY, StorePhase.COMMITTED, StorePhase.COMMITTED]
+
+
+@pytest.mark.parametrize("patience", [0, 100])
+async def test_a_lost_disk_rules_out_a_recorded_bootstrap_that_no_node_has_begun(machine, patience):
+    nodes = ScriptedNodes(machine, late=["node-2"])
+    nodes.stores["node-1"] = "1" * 32
+    with pytest.raises(BootstrapRefused, match="another store on node-1, so nothing was changed"):
+        await nodes.bootstrap(machine.bootstrap, patience)
+    assert nodes.orders == []
 
 
 def test_the_id_and_received_data_outlive_a_restart_and_a_repeated_piece_is_ignored(machine):

@@ -125,13 +125,17 @@ class Bootstrapper:
     # --- whether the bootstrap is allowed -----------------------------------------------------------------------------
 
     async def _find_nodes(self) -> tuple[dict[str, _Health], dict[str, str]]:
-        """Wait for every node to answer, and refuse as soon as one has a store that rules the bootstrap out."""
+        """Wait for every node to answer, and refuse if one has a store that rules the bootstrap out.
+
+        A recorded bootstrap is not refused before then, since it may have begun on a node that has not answered yet.
+        """
         deadline = self.clock.monotonic() + self.patience
         while True:
             found, silent = await self._survey_nodes()
-            if not self._has_begun(found):
+            is_last_survey = not silent or self.clock.monotonic() >= deadline
+            if self.recorded is None or (is_last_survey and not self._has_begun(found)):
                 self._refuse_other_stores(found)
-            if not silent or self.clock.monotonic() >= deadline:
+            if is_last_survey:
                 return found, silent
             for node, reason in silent.items():
                 self._report_progress(node, f"waiting for it: {reason}")
