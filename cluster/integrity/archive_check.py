@@ -31,6 +31,8 @@ from swoosh.hashing import hash_collection_entries
 from swoosh.state import EMPTY_PROJECT_STATE_HASH
 from swoosh.wal import WalRecord
 
+MAYBE_NEVER_ARCHIVED = "That is no loss if the archive was off when they were removed, which no remaining record shows"
+
 
 def list_cluster_and_ancestors(document: Genesis) -> list[ArchivingCluster]:
     """Return the cluster whose genesis is ``document``, and the clusters from which it was restored, the oldest first.
@@ -85,11 +87,14 @@ class ArchiveCheck:
                     record, _convert_input_to_type(logged["tasks"], list[str])
                 )
         folder = f"{self._writers[-1].cluster_id}/{project_id}"
+        last_unarchived = max((seq for seq, is_archived in removals.items() if not is_archived), default=0)
         for gap in gaps:
             for part, is_missing in _split_gap_by_archive_status(gap, removals):
                 what = f"records {part[0]} to {part[-1]}"
                 if is_missing:
                     reason = f"{what} are missing: no file in {folder} has them"
+                    if last_unarchived > part[-1] and not any(seq in part for seq in removals):
+                        reason += f". {MAYBE_NEVER_ARCHIVED}"
                     self.findings.append(IntegrityFinding("archive", project_id, reason))
                 else:
                     self.unchecked.append(f"{what} of {project_id}, which were removed without an archive")

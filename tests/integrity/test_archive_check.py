@@ -7,7 +7,7 @@ from itertools import islice
 import pytest
 
 from chaos.workload import steer
-from cluster.integrity.archive_check import ArchiveCheck
+from cluster.integrity.archive_check import MAYBE_NEVER_ARCHIVED, ArchiveCheck
 from cluster.integrity.stored import open_store_for_check
 from cluster.storage import archive
 from cluster.storage.archive import ArchivingCluster, DiskArchiveFolder
@@ -137,8 +137,16 @@ def test_a_missing_file_next_to_records_that_left_without_an_archive_is_still_a_
     archived.solo.remove(2)
     archived.remove(2)
     archived.files()[place].unlink()
-    assert f"{said} are missing" in archived.fault()
+    assert f"{said} are missing" in archived.fault() and MAYBE_NEVER_ARCHIVED not in archived.fault()
     assert archived.check().unchecked == ["records 10 to 11 of default, which were removed without an archive"]
+
+
+def test_a_gap_is_reported_as_uncertain_if_the_record_of_its_removal_left_without_an_archive(archived):
+    store = archived.solo.store
+    archived.solo.remove(2)
+    archived.remove(2)
+    archived.solo.remove(store.read_project_head("default").seq - store.read_first_stored_seq("default"))
+    assert "records 10 to 11 are missing" in archived.fault() and MAYBE_NEVER_ARCHIVED in archived.fault()
 
 
 def test_the_folder_of_an_erased_project_may_be_deleted(archived):

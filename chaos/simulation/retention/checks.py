@@ -16,7 +16,7 @@ from chaos.simulation.outside_systems import ERASED, OutsideSystems
 from chaos.simulation.retention import planted
 from chaos.simulation.retention.keys import KeyUses
 from cluster.integrity import stored
-from cluster.integrity.archive_check import ArchiveCheck
+from cluster.integrity.archive_check import MAYBE_NEVER_ARCHIVED, ArchiveCheck
 from cluster.storage import archive, layout
 from cluster.storage.history import HistoryEntry
 from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch, MemoryKeyValue
@@ -242,7 +242,8 @@ class RetentionChecks:
         check = ArchiveCheck(found, self._systems.archive)
         check.run()
         for finding in check.findings:
-            self._broken("verify archive", f"{finding.place}: {finding.reason}")
+            if MAYBE_NEVER_ARCHIVED not in finding.reason:  # docs/reference/archive.md states this limit
+                self._broken("verify archive", f"{finding.place}: {finding.reason}")
         is_all_archived = self.counts[ARCHIVED_RECORDS] == self.counts[REMOVED_RECORDS]
         removed = sum(count for project, count in self._removed.items() if project not in self._erased)
         if is_all_archived and check.records != removed:
