@@ -187,7 +187,8 @@ class WatcherRegistry:
 
     def __init__(self, most: int) -> None:
         self._most = most
-        self._open: set[ReaderEventQueue] = set()
+        self._open: dict[ReaderEventQueue, None] = {}
+        """A set would wake the readers in the order of their memory addresses, which no simulation can repeat."""
         self._all = RecentEventBuffer(ALL_PROJECTS_WILDCARD)
         self._ending = False
 
@@ -217,7 +218,7 @@ class WatcherRegistry:
             if not newest
             else SamplingWatcher(self._get_recent_events(project), newest)
         )
-        self._open.add(watcher)
+        self._open[watcher] = None
         return watcher
 
     def _get_recent_events(self, project: str) -> RecentEventBuffer:
@@ -228,7 +229,7 @@ class WatcherRegistry:
         )
 
     def close_watcher(self, watcher: ReaderEventQueue) -> None:
-        self._open.discard(watcher)
+        self._open.pop(watcher, None)
 
     def on_applied(self, applied: Applied) -> None:
         """Pass the events of an applied entry to all watchers."""

@@ -44,12 +44,12 @@ class _ProbeResult(Enum):
 class _OpenRequests:
     """Holds the time limits of the requests at one endpoint. ``probing`` runs while any of them is overdue."""
 
-    limits: set[asyncio.Timeout] = field(default_factory=set)
+    limits: dict[asyncio.Timeout, None] = field(default_factory=dict)
     overdue: set[asyncio.Timeout] = field(default_factory=set)
     probing: asyncio.Task[None] | None = None
 
     def remove(self, limit: asyncio.Timeout) -> None:
-        self.limits.discard(limit)
+        self.limits.pop(limit, None)
         self.overdue.discard(limit)
         if self.probing is not None and not self.overdue:
             self.probing.cancel()
@@ -80,7 +80,7 @@ class EndpointOrder:
             return
         loop, limit = asyncio.get_running_loop(), asyncio.timeout(None)
         requests = self._open.setdefault((endpoint, loop), _OpenRequests())
-        requests.limits.add(limit)
+        requests.limits[limit] = None
         began, overdue_after = loop.time(), self._stretch(PROBE_INTERVAL_SECONDS)
         timer = loop.call_later(overdue_after, self._mark_overdue, endpoint, requests, limit)
         try:

@@ -22,7 +22,7 @@ def test_a_council_keeps_its_rules(seed, seen):
 
 @pytest.mark.extended
 def test_a_seed_gives_the_same_run_with_another_hash_seed():
-    first, second = (simulate("--councils", "again", "2", hash_seed=each) for each in ("1", "2"))
+    first, second = (simulate("--councils", "again", "100", hash_seed=each) for each in ("1", "2"))
     assert first.returncode == second.returncode == 0, first.stdout + first.stderr
     assert trace_of(first.stdout) == trace_of(second.stdout)
 
