@@ -148,11 +148,25 @@ class TargetBranchManager:
         if not await repository.has_ancestor(target.tip, recorded):
             drift = BranchDrift.REWOUND if await repository.has_ancestor(recorded, target.tip) else BranchDrift.DIVERGED
             lost = await self._find_lost_tasks(recorded, target.tip)
+        may_be_rewritten = bool(lost) or (
+            drift is BranchDrift.DIVERGED and await self._has_copies_of_user_commits(queue, target)
+        )
+        if may_be_rewritten and (progress := await rebuild(snapshot, target)) is not MergerPassOutcome.NOTHING:
+            return progress
         if (how := choose_drift_remedy(drift, lost)) is BranchDriftRemedy.RECORD:
             return await self._record_new_commits(snapshot, target, recorded)
-        if (progress := await rebuild(snapshot, target)) is not MergerPassOutcome.NOTHING:
-            return progress
         return await self._restore_lost_work(snapshot, target, recorded, how, format_name_list(lost, _TASKS_NAMED_MAX))
+
+    async def _has_copies_of_user_commits(self, queue: MergeQueue, target: TargetBranchState) -> bool:
+        """Return whether a rewrite has left copies of the user's commits that only the target branch has.
+
+        The user has dropped those from their own branch, so they must not be recorded, and kept, as foreign commits.
+        """
+        history, base = self._repository.history, [*filter(None, [target.base_tip])]
+        old = await history(queue.commit, without=[target.tip, *base], first_parent=False)
+        new = await history(target.tip, without=[queue.commit, *base], first_parent=False)
+        messages = {each.message for each in old if len(each.parents) == 1 and each.id not in queue.foreign}
+        return any(each.message in messages for each in new)
 
     async def _record_rebuilt_merge_commits(self, snapshot: QueueSnapshot, target: TargetBranchState) -> bool:
         """Record the new merge commits of the tasks that a rebuild of the target branch has rebased.

@@ -237,7 +237,12 @@ def _adjust_for_moved_target(work: Sequence[TargetChange], histories: BranchHist
     user_commits = {each.id for each in histories.theirs}
     moved = [each for each in exclude_submitted_commits(histories.moved) if each.id not in user_commits]
     positions = {each.id: position for position, each in enumerate(moved)}
+    ours = {each.id: each for each in histories.ours}
+    joints = {parent for each in histories.moved for parent in each.parents if parent in ours}
+    unchanged = {each.id for joint in joints for each in list_ancestors(ours, joint)}
     is_rewritten = any(each.id in positions for each in histories.rewritten_merges_by_original_id.values())
+    if moved and all(each.id in unchanged for each in histories.mainline_commits if each.task):
+        is_rewritten = True  # no merged work has to be restored, so the user's version of the branch counts
     known_messages = {each.message for each in histories.ours if each.id in histories.dropped or not is_rewritten}
     added = [
         TargetChange(each.id, None, each, each.first_parent_change, (each,))
@@ -249,9 +254,6 @@ def _adjust_for_moved_target(work: Sequence[TargetChange], histories: BranchHist
     ]
     if not is_rewritten:
         return [*work, *added]
-    ours = {each.id: each for each in histories.ours}
-    joints = {parent for each in histories.moved for parent in each.parents if parent in ours}
-    unchanged = {each.id for joint in joints for each in list_ancestors(ours, joint)}
     remaining = []
     for each in work:
         if copy := histories.rewritten_merges_by_original_id.get(each.id):
