@@ -150,7 +150,7 @@ class MergeChecks:
         ]
         self.counts["blamed"] += 1
         self.counts[BISECTION] += len({len(run.tasks) for run in runs}) >= DEEP
-        if any(self._new_defects(task.commit)):
+        if any(self._new_defects(task)):
             return
         # If one incident fails a tree, the target passes, and another one fails it again, it looks like a bad task.
         if len({run.incident for run in runs if run.incident}) < 2:
@@ -160,16 +160,22 @@ class MergeChecks:
         self.counts["partner named"] += 1
         since = self._accepted[task.commit][0]
         is_disturbed = any(run.incident and run.ended > since for run in self._world.check_runs)
-        if not is_disturbed and not any(clash(name, partner) in found for found in self._new_defects(task.commit)):
+        if not is_disturbed and not any(clash(name, partner) in found for found in self._new_defects(task)):
             self._broken(Guarantee.FAIR_TRIES, f"{name} is said to fail together with {partner}, but it does not")
 
-    def _new_defects(self, submission: str) -> Iterator[set[str]]:
-        """What a submission breaks, on each tip and under each of the rules that there have been since it waits."""
-        world, objects = self._world, self._objects
+    def _new_defects(self, task: BoardTask) -> Iterator[set[str]]:
+        """What a submission breaks, on each tip and under each of the rules that there have been since it waits.
+
+        If it names no base, the commits that a person has rewound cannot be told from its own, and count too.
+        """
+        world, objects, submission = self._world, self._objects, task.commit
         _, boards, tips = self._accepted[submission]
         for rules in {board.rules.check: board.rules for board in world.boards[boards - 1 :]}.values():
             for tip in world.tips[max(0, tips - 1) :]:
-                yield defects(self._with_submission(tip, submission)[0], rules) - defects(objects.files(tip), rules)
+                known = defects(objects.files(tip), rules)
+                yield defects(self._with_submission(tip, submission)[0], rules) - known
+                if not task.base:
+                    yield defects(objects.merge(tip, submission)[0], rules) - known
 
     # --- progress -----------------------------------------------------------------------------------------------------
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from cluster.agents.interfaces import RepositoryError
 from cluster.agents.merge_queue.broken_target import BrokenTargetRetrySchedule
-from cluster.agents.merge_queue.failure_reasons import FailureExplainer, explain_file_conflict
+from cluster.agents.merge_queue.failure_reasons import FailureExplainer, SubmissionFailure, explain_file_conflict
 from cluster.agents.merge_queue.policy import decision
 from cluster.agents.merge_queue.policy.decision import MergeCandidate
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
@@ -17,7 +17,7 @@ from cluster.agents.merging.log import ConflictReport, MergerLog, QueueSnapshot
 from cluster.agents.merging.messages import BatchItem
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import MergerPassOutcome
-from cluster.agents.merging.rebasing import InseparableChange, find_change_to_rebase
+from cluster.agents.merging.rebasing import InseparableChange, find_base_missing_from_target, find_change_to_rebase
 from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.commits.model import CommitChange
 from cluster.agents.policy.merging.check_results import RecordedCheckResults
@@ -106,7 +106,7 @@ class BatchTester:
                 is_rebased = bool(await self._find_own_change(snapshot, target, name))
                 failure = await self._explainer.explain_failure(snapshot, target, name, check, is_rebased=is_rebased)
                 if await self._log.is_snapshot_current(snapshot, [name]):
-                    await self._log.reopen_task_as_failed(name, snapshot.waiting[name], *failure)
+                    await self._send_back_for_failure(snapshot, target, name, failure)
             case decision.WaitForTargetFix():
                 self._broken_target.mark_all_submissions_tried()
                 reason = f"only work that fixes {target.branch} is merged now, because it fails by itself"
@@ -159,7 +159,7 @@ class BatchTester:
         if isinstance(merged, TrialMerge):
             if not (failure := self._checks.acceptance.find_failure(snapshot, name, merged)):
                 return merged
-            await self._log.reopen_task_as_failed(name, task, failure.explain(target.branch))
+            await self._send_back_for_failure(snapshot, target, name, SubmissionFailure(failure.explain(target.branch)))
         elif merged.files:
             conflict = await explain_file_conflict(self._repository, task.commit, merged.files, target)
             await self._log.reopen_task_for_conflict(name, task, conflict)
@@ -168,6 +168,25 @@ class BatchTester:
                 name, task, f"the work has no common history with {target.branch}; begin it there"
             )
         return MergerPassOutcome.CHANGED
+
+    async def _send_back_for_failure(
+        self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, failure: SubmissionFailure
+    ) -> None:
+        """Reopen a task whose merge has failed a command.
+
+        If that merge has also brought in commits of the user, they may be the cause, so this counts as a conflict.
+        """
+        task = snapshot.waiting[name]
+        is_rebased = bool(await self._find_own_change(snapshot, target, name))
+        if is_rebased or not (base := await find_base_missing_from_target(self._repository, target, task)):
+            await self._log.reopen_task_as_failed(name, task, *failure)
+            return
+        reason = (
+            f"it builds on {base[:SHORT_COMMIT_DIGITS]}, which {target.branch} lacks, and which may be the cause: "
+            f"{failure.reason}"
+        )
+        source = ConflictSource(ConflictCause.DROPPED_BASE, base)
+        await self._log.reopen_task_for_conflict(name, task, ConflictReport(source, reason))
 
     async def _send_back_for_lost_base(
         self, snapshot: QueueSnapshot, target: TargetBranchState, name: str, commit: str

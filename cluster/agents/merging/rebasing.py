@@ -56,6 +56,17 @@ async def find_change_to_rebase(
     return CommitChange(lost[0], task.commit) if lost else None
 
 
+async def find_base_missing_from_target(
+    repository: MergeRepository, target: TargetBranchState, task: BoardTask
+) -> str | None:
+    """Return the commit on which the submission's own work begins, if it is known and the target branch lacks it."""
+    base = task.base or find_latest_attempt_base_commit(task)
+    if not base or not await repository.fetch_commit_if_missing(base):
+        return None
+    missing = await repository.find_merge_bases_not_in_tips(task.commit, [base], [target.tip])
+    return next((each for each in missing if each != task.commit), None)
+
+
 async def write_rebased_commit(repository: MergeRepository, original: HistoryCommit, tree: str, parent: str) -> str:
     """Write a commit with the author and message of ``original``, and return its id.
 

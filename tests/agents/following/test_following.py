@@ -222,6 +222,26 @@ async def test_carried_work_is_checked_on_its_new_base(story):
     assert (story.files(), await story.states()) == ({"other"}, {"user": "OPEN", "other": "MERGED"})
 
 
+@pytest.mark.parametrize(
+    ("check", "acceptance"), [("test ! -e bug", "true"), ("test ! -e bug -o -e one", "test ! -e bug")]
+)
+async def test_a_failing_commit_that_the_user_takes_off_the_target_costs_no_try(story, check, acceptance):
+    bug, board = story.atlas.commit({"bug": "text"}), story.board("alice")
+    await story.rules(check)
+    await story.merge()
+    story.atlas.git("switch", "--quiet", "--create", "work")
+    work = story.atlas.commit({"one": "1"})
+    sure(await story.board().add([{"id": "one", "title": "Write one", "acceptance": acceptance}]))
+    sure(await board.claim("one", agent="ada", seconds=60))
+    sure(await board.done("one", commit=work, branch="work", base=bug))
+    sure(await story.board("bob").judge("one", work, "approve"))
+    story.atlas.git("branch", "--force", DEFAULT_TARGET_BRANCH, story.base)
+    await story.merge()
+    task = (await story.tasks())["one"]
+    assert (task.state, task.failures, story.files()) == ("OPEN", 0, set())
+    assert f"it builds on {bug[:10]}, which swoosh/merged lacks" in task.reasons[-1]
+
+
 @extended
 async def test_a_foreign_commit_is_carried_over_and_stays_foreign(story):
     secret = story.atlas.commit({"secret": "key"})
@@ -307,6 +327,23 @@ async def test_a_purged_file_stays_out_and_swoosh_lets_go_of_it(story, refs):
     home, board = await find_repository_home(story.atlas.path), await story.board().read_with_queue()
     await delete_old_history(home, await find_old_history(home, GitMergeRepository(home, story.clock), *board))
     assert "secret" not in story.atlas.git("rev-list", "--objects", "--all", "--reflog")
+
+
+@pytest.mark.parametrize("by_hand", [set(), {"by-hand"}])
+async def test_a_purge_does_not_turn_a_dropped_commit_into_a_foreign_one(story, by_hand):
+    story.atlas.commit({"secret": "key", "more": "text"})
+    mistake = story.atlas.commit({"mistake": "text"})
+    await story.merge()
+    for name in by_hand:
+        story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
+        story.atlas.commit({name: "text", "secret": "another key"})
+        story.atlas.git("commit", "--amend", "-qm", "Work by hand")
+        story.atlas.git("switch", "--quiet", "main")
+        await story.merge()
+    story.drop(mistake)
+    story.purge("secret")
+    await story.merge()
+    assert (story.files(), story.ever_had("secret"), await story.needs()) == ({"more", *by_hand}, False, {})
 
 
 async def test_pruning_keeps_the_branches_of_unfinished_tasks(story):
