@@ -193,7 +193,7 @@ async def test_a_rewind_that_drops_merged_work_is_restored(story):
     await story.merge()
     assert story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH) == tip
     (said,) = story.said
-    assert "lost the work on a, b" in said and said.endswith(f"swoosh target reset {story.base[:10]}")
+    assert "lost the commits that merged a, b" in said and said.endswith(f"swoosh target reset {story.base[:10]}")
 
 
 async def test_new_commits_on_a_rewound_target_are_kept_together_with_the_restored_work(story):

@@ -204,7 +204,9 @@ class FakeMergeRepository:
             found = [name for name in names if name not in excluded and (not paths or self._changes(name, paths))]
             return [self._described(name) for name in found[-most:]]
 
-    async def merge(self, onto: str, commit: str, rules: TaskRules) -> TrialMerge | MergeConflict:
+    async def merge(
+        self, onto: str, commit: str, rules: TaskRules, *, runs_tools: bool = True
+    ) -> TrialMerge | MergeConflict:
         async with self._call("merge"):
             self._require(onto, commit)
             self._require_space()

@@ -5,11 +5,12 @@ It changes no ref, and policy/decision.py decides what to do.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
 from cluster.agents.following.policy.decision import BranchComparison, build_branch_comparison
+from cluster.agents.following.policy.pruned_history import adjust_for_pruned_history
 from cluster.agents.following.policy.taken_work import (
     ChangeContainmentQuery,
     TakenWorkMatches,
@@ -20,12 +21,13 @@ from cluster.agents.following.policy.work import (
     BranchHistories,
     TargetChange,
     UnclearWorkReason,
+    exclude_submitted_commits,
     list_taken_work_records,
     list_untaken_changes,
 )
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
 from cluster.agents.policy.changelogs.merge import is_changelog_path
-from cluster.agents.policy.commits.model import HistoryCommit
+from cluster.agents.policy.commits.model import CommitChange, CommitterKind, HistoryCommit
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
 from cluster.agents.target_branch.keeper import is_recorded_reset_pending
 from swoosh.client.tasks import BoardSnapshot
@@ -66,7 +68,7 @@ class BranchComparer:
         histories = await self._read_histories(target.tip if is_pruned else self._recorded)
         work = list_untaken_changes(histories, tasks, target.rules.base)
         if is_pruned:
-            work = self._restore_recorded_merge_ids(work)
+            work = adjust_for_pruned_history(work, histories, tasks, has_foreign_commits=bool(self._queue.foreign))
         # work that was taken stays on the former base branch
         if self._following.branch not in ("", target.rules.base):
             work = [each for each in work if not each.formerly_taken_in]
@@ -116,7 +118,28 @@ class BranchComparer:
                 each for each in await self._list_commits_only_in(base, ours[0].parents[0]) if each.id not in new
             ]
         dropped = lost | await self._find_dropped_commits() if ours else lost
-        return BranchHistories(ours, theirs, dropped, unsearched, moved, {each.id: each for each in others})
+        merge_edits = await self._find_merge_edits(
+            each
+            for each in (*exclude_submitted_commits(ours), *exclude_submitted_commits(moved))
+            if each.id not in dropped
+        )
+        return BranchHistories(
+            ours, theirs, dropped, unsearched, moved, {each.id: each for each in others}, merge_edits
+        )
+
+    async def _find_merge_edits(self, commits: Iterable[HistoryCommit]) -> dict[str, CommitChange]:
+        """Return, by id, how people's merge commits differ from the automatic merge of their parents.
+
+        If the parents conflict, applying their changes conflicts too, and the user is asked then.
+        """
+        edits = {}
+        for commit in commits:
+            if commit.committer is CommitterKind.PERSON and len(commit.parents) == 2:
+                first, second = commit.parents
+                merged = await self._repository.merge(first, second, self._target.rules, runs_tools=False)
+                if isinstance(merged, TrialMerge) and merged.tree != commit.tree:
+                    edits[commit.id] = CommitChange(merged.commit, commit.id)
+        return edits
 
     async def _find_dropped_commits(self) -> set[str]:
         """Return the commits that the user's branch once had and no longer has.
@@ -153,23 +176,6 @@ class BranchComparer:
             return False
         changed = await self._repository.list_changed_files(probe.commit, result.commit)
         return all(is_changelog_path(path) and not probe.counts_changelogs for path in changed)
-
-    # --- after a tool such as `git filter-repo` has rewritten all refs, and deleted the old commits -------------------
-
-    def _restore_recorded_merge_ids(self, work: Sequence[TargetChange]) -> list[TargetChange]:
-        """Return ``work`` with the merge commit ids that the cluster's log has recorded.
-
-        A rewrite of the git history has given those merges new ids.
-        """
-        last = {each.task: each.id for each in work}
-        taken = {record.merge for _, record in list_taken_work_records(self._tasks)}
-        restored = []
-        for each in work:
-            if each.task in self._tasks and last[each.task] == each.id:
-                restored.append(replace(each, id=self._tasks[each.task].merged or each.id))
-            elif each.task or self._queue.foreign:  # else it is a commit that the user has dropped since
-                restored.append(each)
-        return [each for each in restored if each.id not in taken]
 
     async def _is_target_rewritten(self) -> bool:
         """Return whether the target branch's history was rewritten, as by `git filter-repo`.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from cluster.agents.following.policy.work import TargetChange
@@ -44,6 +45,8 @@ async def write_rebuilt_target_commits(
     for work, tree in applied:
         assert work.commit, "it could not have been applied otherwise"
         (original,) = await repository.read_commits(work.commit.parents[-1:]) if work.task else [work.commit]
+        if not work.task and original.parents[1:]:  # its message may name a task, and have that task's receipt
+            original = replace(original, message=f"Keep the edits that were made by hand in: {original.subject}\n")
         copy = await write_rebased_commit(repository, original, tree, tip)
         if not work.task:
             foreign.append(tip := copy)

@@ -247,11 +247,13 @@ class MergeRepository(Protocol):
         """
         ...
 
-    async def merge(self, onto: str, commit: str, rules: TaskRules) -> TrialMerge | MergeConflict:
+    async def merge(
+        self, onto: str, commit: str, rules: TaskRules, *, runs_tools: bool = True
+    ) -> TrialMerge | MergeConflict:
         """Merge ``commit`` into ``onto`` without moving a branch.
 
         If ``onto`` already contains the commit, the tree stays the same. Entries that both sides have added to a
-        changelog are all kept.
+        changelog are all kept. Without ``runs_tools``, conflicts in lock files are not resolved.
         """
         ...
 

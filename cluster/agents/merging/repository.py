@@ -210,9 +210,11 @@ class GitMergeRepository:
         """
         return await read_history(self._git, tip, without, first_parent=first_parent, paths=paths, most=most)
 
-    async def merge(self, onto: str, commit: str, rules: TaskRules) -> TrialMerge | MergeConflict:
+    async def merge(
+        self, onto: str, commit: str, rules: TaskRules, *, runs_tools: bool = True
+    ) -> TrialMerge | MergeConflict:
         """Merge ``commit`` into ``onto`` without moving a branch."""
-        return await self.trial_merges.merge(onto, commit, rules)
+        return await self.trial_merges.merge(onto, commit, rules, runs_tools=runs_tools)
 
     async def apply_change_as_trial_merge(
         self, onto: str, change: CommitChange, rules: TaskRules, *, runs_tools: bool = True

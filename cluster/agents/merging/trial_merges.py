@@ -78,13 +78,19 @@ class TrialMerger:
     async def __aexit__(self, *_: object) -> None:
         await self._discard_workspace()
 
-    async def merge(self, onto: str, commit: str, rules: TaskRules) -> TrialMerge | MergeConflict:
+    async def merge(
+        self, onto: str, commit: str, rules: TaskRules, *, runs_tools: bool = True
+    ) -> TrialMerge | MergeConflict:
         """Merge ``commit`` into ``onto``. The resulting commit is in the user's repository, but on no ref.
+
+        With ``runs_tools``, package managers resolve conflicts in lock files.
 
         Raises:
             RepositoryError, OSError: git failed for another reason than a conflict.
         """
         merged = await self._merge_with_or_without_checkout(onto, commit, rules, ChangelogResolution.MERGE)
+        if not runs_tools:
+            return merged
         return await self._resolve_lock_conflicts(merged, onto, commit, rules, ChangelogResolution.MERGE)
 
     async def cherry_pick_change(

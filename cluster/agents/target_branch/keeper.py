@@ -280,8 +280,8 @@ class TargetBranchManager:
                 return self._report_divergence(target, reason, advice, str(error))
         if commit and await self.move_target_branch(snapshot, target, commit):
             tip = target.tip[:SHORT_COMMIT_DIGITS]
-            text = f"{target.branch} was moved to {tip} and lost the work on {lost}, so that work was restored"
-            advice = f"To discard it for good: swoosh target reset {tip}"
+            text = f"{target.branch} was moved to {tip} and lost the commits that merged {lost}, so they were restored"
+            advice = f"To discard them for good: swoosh target reset {tip}"
             self._warnings.raise_warning_for_event(
                 MergeWarning(MergerProblem.WORK_RESTORED, text, advice, commit=commit)
             )

@@ -246,13 +246,48 @@ async def test_a_failing_commit_that_the_user_takes_off_the_target_costs_no_try(
 async def test_a_foreign_commit_is_carried_over_and_stays_foreign(story):
     secret = story.atlas.commit({"secret": "key"})
     await story.merged(one={"one": "1"})
-    story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
-    story.atlas.commit({"by-hand": "text"})
-    story.atlas.git("switch", "--quiet", "main")
+    story.commit_to_target({"by-hand": "text"})
     story.drop(secret)
     await story.merge()
     assert story.files() == {"one", "by-hand"}
     assert (await story.queue()).foreign == (story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH),)
+
+
+@pytest.mark.parametrize(
+    ("way", "is_seen"),
+    [("take", True), ("drop", True), pytest.param("drop", False, marks=extended)],
+)
+async def test_edits_that_were_amended_into_a_merge_stay_on_the_target(story, way, is_seen):
+    mistake = story.atlas.commit({"mistake": "text"})
+    await story.merged(one={"one": "1"})
+    story.commit_to_target({"one": "corrected", "by-hand": "text"}, amend=True)
+    if is_seen:
+        await story.merge()
+    if way == "take":
+        story.atlas.git("cherry-pick", (await story.tasks())["one"].commit)
+    else:
+        story.drop(mistake)
+    for _ in range(2):  # the second rebuild starts from the result of the first
+        await story.merge()
+        assert (story.text("one"), story.text("by-hand"), await story.needs()) == ("corrected", "text", {})
+        assert (story.follows(), await story.untaken()) == (True, [] if way == "take" else ["one"])
+        story.atlas.git("commit", "--amend", "-qm", "Other words")
+
+
+@pytest.mark.parametrize("way", ["reword", pytest.param("rebase", marks=extended)])
+async def test_work_stays_on_offer_after_the_user_has_rewritten_its_merge(story, way):
+    await story.merged(one={"one": "1"})
+    story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
+    if way == "reword":
+        story.atlas.git("commit", "--amend", "-qm", "Better words")
+    else:
+        story.atlas.git("rebase", "--quiet", "--force-rebase", "main")
+    story.atlas.git("switch", "--quiet", "main")
+    await story.merge()
+    story.atlas.git("commit", "--amend", "-qm", "Another first commit")
+    await story.merge()
+    assert (story.follows(), await story.untaken(), await story.needs()) == (True, ["one"], {})
+    assert has_receipt(story) and (await story.queue()).foreign == ()
 
 
 @extended
@@ -332,18 +367,45 @@ async def test_a_purged_file_stays_out_and_swoosh_lets_go_of_it(story, refs):
 @pytest.mark.parametrize("by_hand", [set(), {"by-hand"}])
 async def test_a_purge_does_not_turn_a_dropped_commit_into_a_foreign_one(story, by_hand):
     story.atlas.commit({"secret": "key", "more": "text"})
+    await story.merge()
     mistake = story.atlas.commit({"mistake": "text"})
     await story.merge()
     for name in by_hand:
-        story.atlas.git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
-        story.atlas.commit({name: "text", "secret": "another key"})
-        story.atlas.git("commit", "--amend", "-qm", "Work by hand")
-        story.atlas.git("switch", "--quiet", "main")
+        story.commit_to_target({name: "text", "secret": "another key"})
         await story.merge()
     story.drop(mistake)
     story.purge("secret")
     await story.merge()
     assert (story.files(), story.ever_had("secret"), await story.needs()) == ({"more", *by_hand}, False, {})
+
+
+@pytest.mark.parametrize("is_seen", [False, True])
+async def test_a_purge_of_all_refs_keeps_a_foreign_commit_and_no_dropped_one(story, is_seen):
+    story.atlas.commit({"secret": "key", "more": "text"})
+    await story.merged(one={"one": "1"})
+    mistake = story.atlas.commit({"mistake": "text"})
+    await story.merge()
+    story.commit_to_target({"by-hand": "text"})
+    if is_seen:
+        await story.merge()
+    story.drop(mistake)
+    story.purge("secret", "--all")
+    await story.merge()
+    assert (story.files(), story.ever_had("secret"), await story.needs()) == ({"more", "one", "by-hand"}, False, {})
+
+
+@pytest.mark.parametrize(("choice", "kept"), [("keep", {"by-hand"}), pytest.param("drop", set(), marks=extended)])
+async def test_the_user_decides_about_a_commit_whose_origin_a_purge_has_erased(story, choice, kept):
+    story.atlas.commit({"secret": "key", "more": "text"})
+    await story.merge()
+    story.commit_to_target({"by-hand": "text"})
+    story.purge("secret", "--all")
+    await story.merge()
+    need, commit = (await story.needs())["work_in_doubt"], story.atlas.git("rev-parse", DEFAULT_TARGET_BRANCH)
+    assert f"{commit[:10]} (you may have added this by hand" in need and "--redo" not in need
+    await story.answer(choice)
+    await story.merge()
+    assert (story.files(), story.ever_had("secret"), await story.needs()) == ({"more", *kept}, False, {})
 
 
 async def test_pruning_keeps_the_branches_of_unfinished_tasks(story):

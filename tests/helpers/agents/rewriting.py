@@ -30,6 +30,17 @@ class Rewriting(MergeProject):
     def drop(self, commit: str) -> None:
         self.atlas.git("rebase", "--quiet", "--onto", f"{commit}^", commit)
 
+    def commit_to_target(self, files: dict[str, str], *, amend: bool = False) -> str:
+        """Commit on the target by hand. An amended commit keeps its message."""
+        git = self.atlas.git
+        git("switch", "--quiet", DEFAULT_TARGET_BRANCH)
+        for path, text in files.items():
+            (self.atlas.path / path).write_text(text)
+        git("add", "--all")
+        git("commit", "--quiet", *(["--amend", "--no-edit"] if amend else ["--message", "Work by hand"]))
+        git("switch", "--quiet", "main")
+        return git("rev-parse", DEFAULT_TARGET_BRANCH)
+
     def purge(self, path: str, refs: str = "--branches") -> None:
         """Remove a file from the history of these refs, and leave no trace of that."""
         git = self.atlas.git

@@ -49,10 +49,11 @@ def build_unclear_work_warning(
     if is_outdated:
         text += f". Until then, merging {target.branch} would bring back what you have removed"
     can_keep = any(group and doubt.can_be_kept for doubt, group in groups.items())
-    choices = [each for each in RebuildChoice if can_keep or each is not RebuildChoice.KEEP]
+    is_offered = {RebuildChoice.KEEP: can_keep, RebuildChoice.REDO: any(each.task for each in work)}
+    choices = [each for each in RebuildChoice if is_offered.get(each, True)]
     advice = ". ".join(f"{_ADVICE_BY_REBUILD_CHOICE[each]}: `{REBUILD_COMMAND} --{each}`" for each in choices)
     if len(work) > 1:
-        advice += ". Add the ids of tasks to answer only for those"
+        advice += ". Add the ids of tasks or commits to answer only for those"
     return MergeWarning(MergerProblem.WORK_IN_DOUBT, text, advice, commit=target.base_tip)
 
 

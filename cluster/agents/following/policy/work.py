@@ -3,8 +3,8 @@
 The extra commits are those that the user's branch lacks.
 
 A task's change is the diff of its merge commit. A foreign commit, which somebody has put on the target branch directly,
-is a change too. The user's own commits never count as changes, so a commit that the user has dropped is not applied
-again.
+is a change too, and so are the edits that somebody has made within a merge commit. The user's own commits never count
+as changes, so a commit that the user has dropped is not applied again.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ class UnclearWorkReason(StrEnum):
     CONFLICT = "conflict"
     ENTANGLED = "entangled"
     GONE = "gone"
+    UNKNOWN_ORIGIN = "unknown_origin"
 
     @property
     def reason(self) -> str:
@@ -37,6 +38,7 @@ class UnclearWorkReason(StrEnum):
             UnclearWorkReason.CONFLICT: "this work conflicts with your branch, perhaps because you took and edited it",
             UnclearWorkReason.ENTANGLED: "this work includes commits that you have removed",
             UnclearWorkReason.GONE: "you had this work and have removed it, and git no longer has its merge",
+            UnclearWorkReason.UNKNOWN_ORIGIN: "you may have added this by hand, or have removed it from your branch",
         }[self]
 
     @property
@@ -79,6 +81,8 @@ class BranchHistories:
             then refers to the recorded commit.
         others: by id, the commits that are in none of the lists, but that the log names for work which the user had
             taken.
+        merge_edits: by id, how a person's merge commit differs from the automatic merge of its parents, as after
+            `git commit --amend`.
     """
 
     ours: Sequence[HistoryCommit]
@@ -87,6 +91,14 @@ class BranchHistories:
     unsearched: Sequence[HistoryCommit] = ()
     moved: Sequence[HistoryCommit] = ()
     others: Mapping[str, HistoryCommit] = field(default_factory=dict)
+    merge_edits: Mapping[str, CommitChange] = field(default_factory=dict)
+
+    def list_foreign_changes(self, commit: HistoryCommit) -> list[TargetChange]:
+        """Return the change that ``commit`` makes outside any task, or nothing if it only merges, or was dropped."""
+        change = commit.first_parent_change if len(commit.parents) == 1 else self.merge_edits.get(commit.id)
+        if not change or commit.task or commit.id in self.dropped:
+            return []
+        return [TargetChange(commit.id, None, commit, change, (commit,))]
 
     @cached_property
     def mainline_commits(self) -> list[HistoryCommit]:
@@ -140,6 +152,21 @@ def exclude_submitted_commits(commits: Sequence[HistoryCommit]) -> list[HistoryC
         if each.id in reached:
             reached.update(each.parents[:1] if each.task else each.parents)
     return [each for each in commits if each.id in reached]
+
+
+def _order_for_replay(commits: Sequence[HistoryCommit]) -> list[HistoryCommit]:
+    """Return ``commits`` in the order in which to apply them, without those that a task's merge has brought in.
+
+    A task's merge comes as early as its ancestors allow. If the user has amended or rebased it and a merger has
+    restored it, the work then still belongs to the task, and the user's version adds only their edits.
+    """
+    positions = {each.id: position for position, each in enumerate(commits)}
+    remaining, ordered = {each.id: each for each in commits}, list[HistoryCommit]()
+    for merge in (each for each in exclude_submitted_commits(commits) if each.task):
+        ordered += [*sorted(list_ancestors(remaining, merge.parents[0]), key=lambda each: positions[each.id]), merge]
+        for each in list_ancestors(remaining, merge.id):
+            del remaining[each.id]
+    return [*ordered, *remaining.values()]
 
 
 def list_ancestors(commits: Mapping[str, HistoryCommit], tip: str) -> list[HistoryCommit]:
@@ -196,10 +223,9 @@ def list_untaken_changes(histories: BranchHistories, tasks: Mapping[str, BoardTa
 def _list_target_changes(histories: BranchHistories, tasks: Mapping[str, BoardTask]) -> Iterator[TargetChange]:
     dropped, mainline = histories.dropped, {each.id: each for each in histories.mainline_commits}
     submitted_commits = {each.id: each for each in histories.ours if each.id not in mainline}
-    for commit in histories.mainline_commits:
+    for commit in _order_for_replay(histories.ours):
         if not (name := commit.task):
-            if commit.id not in dropped and len(commit.parents) == 1:
-                yield TargetChange(commit.id, None, commit, commit.first_parent_change, (commit,))
+            yield from histories.list_foreign_changes(commit)
             continue
         task, head = tasks.get(name), commit.parents[-1]
         if histories.moved and task and task.state == TaskState.ACCEPTED and is_merge_of_submission(commit, name, task):
@@ -235,7 +261,7 @@ def _adjust_for_moved_target(work: Sequence[TargetChange], histories: BranchHist
     The result also includes the commits that the user has added to that branch.
     """
     user_commits = {each.id for each in histories.theirs}
-    moved = [each for each in exclude_submitted_commits(histories.moved) if each.id not in user_commits]
+    moved = [each for each in _order_for_replay(histories.moved) if each.id not in user_commits]
     positions = {each.id: position for position, each in enumerate(moved)}
     ours = {each.id: each for each in histories.ours}
     joints = {parent for each in histories.moved for parent in each.parents if parent in ours}
@@ -243,14 +269,16 @@ def _adjust_for_moved_target(work: Sequence[TargetChange], histories: BranchHist
     is_rewritten = any(each.id in positions for each in histories.rewritten_merges_by_original_id.values())
     if moved and all(each.id in unchanged for each in histories.mainline_commits if each.task):
         is_rewritten = True  # no merged work has to be restored, so the user's version of the branch counts
-    known_messages = {each.message for each in histories.ours if each.id in histories.dropped or not is_rewritten}
+    known_messages = {
+        each.message
+        for each in histories.ours
+        if each.id in histories.dropped or (len(each.parents) == 1 and not is_rewritten)
+    }
     added = [
-        TargetChange(each.id, None, each, each.first_parent_change, (each,))
+        change
         for each in moved
-        if len(each.parents) == 1
-        and not each.task
-        and each.id not in histories.dropped
-        and each.message not in known_messages
+        if each.message not in known_messages
+        for change in histories.list_foreign_changes(each)
     ]
     if not is_rewritten:
         return [*work, *added]
