@@ -1,7 +1,8 @@
 """Finds the target branch's work after a tool such as `git filter-repo` has rewritten all refs.
 
-The commits that the cluster's log names no longer exist then, and neither does the reflog. Only the shape of the history
-shows whether a commit came from the user's branch, which has dropped it since, or was put on the target branch by hand.
+The commits that the cluster's log names no longer exist then, and neither does the reflog. Only the shape of the
+history shows whether a commit came from the user's branch, which has dropped it since, or was put on the target branch
+by hand.
 """
 
 from __future__ import annotations
@@ -27,18 +28,19 @@ def adjust_for_pruned_history(
     *,
     has_foreign_commits: bool,
 ) -> list[TargetChange]:
-    """Give the merges in ``work`` the ids that the log has recorded, and leave out the commits that the user has dropped.
+    """Give the merges in ``work`` their recorded ids, and leave out the commits that the user has dropped.
 
-    ``has_foreign_commits`` says whether the log records any. A commit that may be either foreign or dropped gets a
-    doubt.
+    ``has_foreign_commits`` says whether the log records any. A commit that may be either foreign or dropped is marked
+    as unclear, so that the user is asked.
     """
     last = {each.task: each.id for each in work}
     taken = {record.merge for _, record in list_taken_work_records(tasks)}
-    foreign = _find_descendants(histories, {last[name] for name in tasks.keys() & last.keys() if not tasks[name].taken})
+    never_taken = {last[name] for name, task in tasks.items() if name in last and not task.taken}
+    foreign = _find_descendants(histories, never_taken)  # the user's branch would have needed those merges first
     dropped = _find_user_commits(histories, has_foreign_commits=has_foreign_commits)
     adjusted = []
     for each in work:
-        if each.task in tasks and last[each.task] == each.id:
+        if each.task and each.task in tasks and last[each.task] == each.id:
             adjusted.append(replace(each, id=tasks[each.task].merged or each.id))
         elif each.task or each.id in foreign:
             adjusted.append(each)
