@@ -27,6 +27,9 @@ _TOML_ERROR_REWORDINGS = {
     "Cannot declare": "the table is there twice; move these keys into the first one",
     "Cannot overwrite a value": "the key is there twice",
     "Invalid value": "this is no value; text needs quotes",
+    **dict.fromkeys(
+        ("Invalid hex value", "Unescaped '\\' in a string"), "double each backslash, or put the text in single quotes"
+    ),
 }
 
 

@@ -64,8 +64,9 @@ def check_directory(directory: PlatformDirectory, clock: Clock) -> CheckedConfig
     first, named = configs[0], map_keys_to_files(directory.config_path, configs[0])
     _raise_problems(
         *(
-            f"{key}: the nodes get only files that are directly in {directory.config_folder}, and {name!r} is none. "
-            "Put it there, under a name of letters, digits, dots, hyphens and underscores"
+            f"{key}: the nodes get only files that are directly in {directory.config_folder}, and {name!r} is not "
+            "there. Put it there, or seal it with `swoosh keys seal` if it is a secret. Its name may have letters, "
+            "digits, dots, hyphens and underscores"
             for key, name in named.items()
             if not (_PORTABLE_NAME_PATTERN.fullmatch(name) and is_file(directory.config_folder / name))
         )

@@ -48,10 +48,12 @@ def test_other_text_is_refused_with_the_cause(data: bytes, why: str) -> None:
         (text.parse_toml, "a = 1\na = 2", "line 2: the key is there twice"),
         (text.parse_toml, "a = 1\na = 2\n", "line 2: the key is there twice"),
         (text.parse_toml, "\nnode = n1", "line 2: this is no value; text needs quotes"),
+        (text.parse_toml, r'a = "C:\Users"', "line 1: double each backslash"),
+        (text.parse_toml, r'a = "C:\keys"', "line 1: double each backslash"),
         (text.parse_toml, "a = " + "[" * 100_000, "it is nested too deeply"),
         (text.parse_toml, "a = " + DIGITS, "a number has too many digits"),
     ],
-    ids=range(14),
+    ids=range(16),
 )
 def test_a_fault_names_its_line_and_cause(parse: Callable[[str], Any], written: str, fault) -> None:
     with pytest.raises(ValueError) as found:

@@ -271,6 +271,15 @@ def test_a_mistake_in_the_settings_is_named(secured, tmp_path, platform, file, o
     assert result.exit_code != 0 and message in result.output
 
 
+@pytest.mark.slow
+def test_settings_in_another_encoding_are_refused_with_their_line(secured, tmp_path):
+    directory = shutil.copytree(secured["compose"].parent, tmp_path / "cluster")
+    path = directory / "docker.yaml"
+    path.write_bytes("# Zürich\n".encode("latin-1") + path.read_bytes())
+    result = swoosh("prepare", directory)
+    assert result.exit_code != 0 and "docker.yaml: line 1 is not UTF-8; save the file as UTF-8" in result.output
+
+
 class EchoCaller(BaseHTTPRequestHandler):
     def do_GET(self):
         body = self.headers.get("X-Swoosh-To-Node" if self.path == "/metrics" else "X-Forwarded-For", "").encode()

@@ -10,7 +10,7 @@ import yaml
 
 from cluster.config.values import Misconfigured
 from swoosh.settings_errors import convert_settings
-from swoosh.text import describe_read_error
+from swoosh.text import decode_text_file, describe_read_error
 
 GENERATED_NOTICE = "# `swoosh prepare` writes this file anew each time. Do not edit it.\n"
 
@@ -20,7 +20,7 @@ SettingsT = TypeVar("SettingsT")
 def read_settings(path: Path, kind: type[SettingsT]) -> SettingsT:
     """Read the YAML file at ``path``. Raise ``Misconfigured`` unless it has the form ``kind``."""
     try:
-        return convert_settings(yaml.SafeLoader(path.read_bytes()).get_single_data(), kind)
+        return convert_settings(yaml.SafeLoader(decode_text_file(path.read_bytes())).get_single_data(), kind)
     except OSError as error:
         raise Misconfigured(f"{path}: {describe_read_error(error)}") from None
     except (yaml.YAMLError, ValueError) as error:
