@@ -5,8 +5,10 @@ A list of ports has two entries for each node: the port for callers, and then th
 
 from __future__ import annotations
 
+import errno
 import json
 import re
+import socket
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -32,10 +34,48 @@ class PortLayout(Protocol):
         ...
 
 
+class PortLock:
+    """Keeps other SWOOSH processes from choosing the port of a cluster's first node.
+
+    A port looks free until the node listens on it, and while the node restarts. Without the lock, two clusters that
+    start together would choose the same port, and one of them would send its requests to the other.
+
+    The lock is a UDP socket that is bound to the same port number. So it holds across users, and ends with the process.
+    """
+
+    def __init__(self) -> None:
+        self._socket: socket.socket | None = None
+
+    def try_acquire(self, port: int) -> bool:
+        """Lock ``port`` instead of any earlier port. Return False if another process holds it."""
+        if self._socket and self._socket.getsockname()[1] == port:
+            return True
+        self.close()
+        lock = socket.socket(type=socket.SOCK_DGRAM)
+        try:
+            lock.bind(("127.0.0.1", port))
+        except OSError as error:
+            lock.close()
+            return error.errno != errno.EADDRINUSE  # the node reports any other error, such as a privileged port
+        self._socket = lock
+        return True
+
+    def close(self) -> None:
+        """Release the lock."""
+        if self._socket:
+            self._socket.close()
+            self._socket = None
+
+
 def choose_base_port(
-    home: RepositoryHome, wanted: int | None, nodes: int, layout: PortLayout, avoid: Collection[int] = ()
+    home: RepositoryHome,
+    wanted: int | None,
+    nodes: int,
+    layout: PortLayout,
+    lock: PortLock,
+    avoid: Collection[int] = (),
 ) -> int:
-    """Choose the port just below the first node's port.
+    """Choose the port just below the first node's port, and lock the first node's port.
 
     Unless the user has named a port, two repositories never get the same one, even if only one of them is running.
 
@@ -46,25 +86,29 @@ def choose_base_port(
     def is_ours(base_port: int) -> bool:
         return {*layout.list_cluster_ports(base_port, nodes)}.isdisjoint(avoid) and reserve_base_port(home, base_port)
 
-    return find_free_base_port(wanted, nodes, layout, is_ours)
+    return find_free_base_port(wanted, nodes, layout, lock, is_ours)
 
 
 def find_free_base_port(
-    wanted: int | None, nodes: int, layout: PortLayout, may_use: Callable[[int], bool] = lambda _: True
+    wanted: int | None, nodes: int, layout: PortLayout, lock: PortLock, may_use: Callable[[int], bool] = lambda _: True
 ) -> int:
-    """Return a free base port, which is the port just below the first node's port.
+    """Return a free base port, which is the port just below the first node's port, and lock the first node's port.
 
     If the user has named the port ``wanted``, return the port below it. Otherwise return the first usual base port that
     ``may_use`` accepts.
 
     Raises:
-        OSError: a program listens on one of the cluster's ports.
+        OSError: another program uses one of the cluster's ports.
     """
     used: list[int] = []
     for base_port in [wanted - 1] if wanted else range(FIRST_PORT, LAST_PORT, PORTS_APART):
-        used = find_ports_in_use(layout.list_cluster_ports(base_port, nodes))
-        if not used and (wanted or may_use(base_port)):
+        ports = layout.list_cluster_ports(base_port, nodes)
+        used = find_ports_in_use(ports)
+        if used or not (wanted or may_use(base_port)):
+            continue
+        if lock.try_acquire(ports[0]):
             return base_port
+        used = [ports[0]]
     why = f"another program uses port {used[0]}" if used else "other repositories have all usual ports"
     raise OSError(f"{why}; choose another one with --port. Each node also needs the port that is 100 higher")
 

@@ -24,6 +24,7 @@ from cluster.runtime.clock import ManualClock
 from cluster.runtime.file_locks import try_lock_file
 from swoosh.client import Key, Policy, Unavailable
 from tests.helpers.common.gits import Repository
+from tests.helpers.common.port_locks import UncontendedPortLock
 from tests.helpers.node.terminal import listening, typed
 from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
@@ -53,7 +54,8 @@ def start(home, **wanted):
     """What `swoosh up` does before its nodes run. Returns what it says."""
     said = []
     with hold_swoosh_up_lock(home):
-        prepare_local_nodes(home, LocalClusterOptions(**wanted), LocalServer(), ManualClock(), said.append)
+        options = LocalClusterOptions(**wanted)
+        prepare_local_nodes(home, options, LocalServer(), UncontendedPortLock(), ManualClock(), said.append)
         load_or_create_token(home)
     return " ".join(said)
 

@@ -32,6 +32,7 @@ from cluster.local_cluster.files import get_runner_marker_path
 from cluster.local_cluster.home import ClusterMembershipFile, RepositoryHome
 from cluster.local_cluster.listening import choose_listen_address
 from cluster.local_cluster.node_ports import (
+    PortLock,
     choose_base_port,
     find_ports_in_use,
     read_node_ports,
@@ -205,12 +206,13 @@ def prepare_local_nodes(
     home: RepositoryHome,
     wanted: LocalClusterOptions,
     server: ServerOperations,
+    port_lock: PortLock,
     clock: Clock,
     say: Callable[[str], None],
 ) -> LocalNodeSupervisor | None:
     """Return the nodes to run for this repository, or None if they run elsewhere.
 
-    Create a cluster for a new repository.
+    Create a cluster for a new repository. Keep ``port_lock`` open until the nodes have stopped.
 
     Raises:
         OSError: a port is in use, or this machine lacks the address.
@@ -221,7 +223,8 @@ def prepare_local_nodes(
     if not exists(home.cluster_file):
         shutil.rmtree(folder, ignore_errors=True)  # what an interrupted first start has left
         size = wanted.nodes or 1
-        key = server.create_cluster_files(folder, choose_base_port(home, wanted.port, size, server), size)
+        base_port = choose_base_port(home, wanted.port, size, server, port_lock)
+        key = server.create_cluster_files(folder, base_port, size)
         endpoints = NodeList.read(folder / NODE_LIST_FILE_NAME).endpoints
         home.store_cluster_membership(
             ClusterMembershipFile(endpoints, _derive_project_name(home.top.name)), Key.load(key)
@@ -236,7 +239,7 @@ def prepare_local_nodes(
     listen = choose_listen_address(home, wanted.listen)
     original = find_original_repository(home)
     ports = _choose_existing_cluster_ports(
-        home, wanted, server, say, is_copy=original is not None, is_shared=listen is not None
+        home, wanted, server, port_lock, say, is_copy=original is not None, is_shared=listen is not None
     )
     tls = prepare_tls_variables(home, listen, wanted.hosts, clock)
     nodes = LocalNodeSupervisor(
@@ -268,6 +271,7 @@ def _choose_existing_cluster_ports(
     home: RepositoryHome,
     wanted: LocalClusterOptions,
     server: ServerOperations,
+    port_lock: PortLock,
     say: Callable[[str], None],
     *,
     is_copy: bool,
@@ -282,6 +286,8 @@ def _choose_existing_cluster_ports(
     earlier = ports = read_node_ports(home.nodes_folder)
     size = len(earlier) // 2
     used = find_ports_in_use(earlier)
+    if not (used or is_copy or port_lock.try_acquire(earlier[0])):
+        used = [earlier[0]]
     if wanted.nodes and wanted.nodes != size:
         raise ValueError(f"the cluster of {home.top} has {size} nodes; leave out --nodes {wanted.nodes}")
     if used and is_shared and not (wanted.port or is_copy):
@@ -290,7 +296,8 @@ def _choose_existing_cluster_ports(
             "another one with --port and tell the machines that have joined"
         )
     if used or is_copy or wanted.port not in (None, earlier[0]):
-        ports = server.list_cluster_ports(choose_base_port(home, wanted.port, size, server, avoid=earlier), size)
+        base_port = choose_base_port(home, wanted.port, size, server, port_lock, avoid=earlier)
+        ports = server.list_cluster_ports(base_port, size)
     if ports != earlier:
         why = f"Another program uses port {used[0]}. " if used and not is_copy else ""
         say(f"{why}The cluster has port {ports[0]} from now on, instead of {earlier[0]}.")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import signal
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Protocol
@@ -19,6 +19,7 @@ from cluster.cli.operations.node_survey import (
     find_common_leader,
 )
 from cluster.local_cluster import dev_record
+from cluster.local_cluster.node_ports import PortLock
 from cluster.local_cluster.nodes import LocalNodeSupervisor
 from cluster.local_cluster.supervisor import (
     RestartPolicy,
@@ -147,7 +148,8 @@ def open_dev_cluster(
             if data
             else stack.enter_context(create_throwaway_folder(get_command_state_folder(_DEV_SERVICE_NAME)))
         )
-        dev_folder.prepare_cluster_folder(folder, port, clock, say)
+        port_lock = stack.enter_context(closing(PortLock()))
+        dev_folder.prepare_cluster_folder(folder, port, port_lock, clock, say)
         stack.enter_context(maintain_pid_file(folder, _DEV_SERVICE_NAME, os.getpid()))
         cluster = DevCluster(folder, clock, say)
         record.write_connection_details(cluster.endpoints, dev_folder.get_user_key_path(folder))

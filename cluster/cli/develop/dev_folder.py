@@ -19,7 +19,13 @@ from cluster.cli.common.window_option import DEFAULT_WINDOWS, parse_window_setti
 from cluster.directory.licenses import renew_license
 from cluster.directory.per_node_creation import KEY_ROLES, Plan, create
 from cluster.local_cluster.connecting import RUNNING_LOCK_FILE
-from cluster.local_cluster.node_ports import FIRST_PORT, find_free_base_port, read_node_ports, write_node_ports
+from cluster.local_cluster.node_ports import (
+    FIRST_PORT,
+    PortLock,
+    find_free_base_port,
+    read_node_ports,
+    write_node_ports,
+)
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import sync_tree_to_disk
@@ -64,16 +70,18 @@ def get_cluster_folder_of_key(key: Path) -> Path:
     return key.parents[1]
 
 
-def prepare_cluster_folder(folder: Path, port: int | None, clock: Clock, say: Callable[[str], None]) -> None:
+def prepare_cluster_folder(
+    folder: Path, port: int | None, port_lock: PortLock, clock: Clock, say: Callable[[str], None]
+) -> None:
     """Create a cluster in ``folder`` if the folder is new or empty, or else prepare the folder's existing cluster to
-    start. ``port`` is the port of node 1.
+    start. ``port`` is the port of node 1. Keep ``port_lock`` open until the nodes have stopped.
 
     Raises:
         OSError: A port is in use, or the folder holds something else, is in use, or cannot be written.
         ValueError: A file of the cluster is damaged.
     """
     if exists(folder / MARKER_FILE_NAME):
-        _prepare_existing_cluster(folder, port, clock)
+        _prepare_existing_cluster(folder, port, port_lock, clock)
         return
     if others := sorted(
         entry.name for entry in _list_folder_entries(folder) if entry.name not in (_DRAFT_FOLDER_NAME, "lost+found")
@@ -82,7 +90,7 @@ def prepare_cluster_folder(folder: Path, port: int | None, clock: Clock, say: Ca
             f"{folder} holds something else than a cluster of `swoosh dev`, such as {others[0]}. Nothing was changed; "
             "name a new or empty folder with --data"
         )
-    base_port = find_free_base_port(port, DEV_NODE_COUNT, LocalServer())
+    base_port = find_free_base_port(port, DEV_NODE_COUNT, LocalServer(), port_lock)
     if port is None and base_port != FIRST_PORT:
         say(f"Another program uses one of the usual ports, so node-1 has port {base_port + 1}, not {FIRST_PORT + 1}.")
     _create_cluster_files(folder, base_port, clock)
@@ -120,7 +128,7 @@ def _format_default_roles_yaml() -> str:
     return "".join(("roles:\n", *roles))
 
 
-def _prepare_existing_cluster(folder: Path, port: int | None, clock: Clock) -> None:
+def _prepare_existing_cluster(folder: Path, port: int | None, port_lock: PortLock, clock: Clock) -> None:
     """Prepare the existing cluster in ``folder`` to start again.
 
     Keep the cluster's ports unless ``port`` names a different port for node 1, since other programs may rely on those
@@ -130,7 +138,7 @@ def _prepare_existing_cluster(folder: Path, port: int | None, clock: Clock) -> N
         raise OSError(f"another `swoosh dev` is using {folder}; stop it, or name another folder with --data")
     server = LocalServer()
     earlier = read_node_ports(folder)
-    base_port = find_free_base_port(port or earlier[0], len(earlier) // 2, server)
+    base_port = find_free_base_port(port or earlier[0], len(earlier) // 2, server, port_lock)
     if base_port + 1 != earlier[0]:
         write_node_ports(folder, server.list_cluster_ports(base_port, len(earlier) // 2))
     renew_license(folder, NodeList.read(folder / NODE_LIST_FILE_NAME).cluster_id, clock)

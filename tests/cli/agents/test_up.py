@@ -28,6 +28,7 @@ from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import BoardTask, MergeQueue, ProjectUsage, TaskRules
 from tests.helpers.agents.worker_world import PROJECT, World, sdk
 from tests.helpers.common.gits import Repository
+from tests.helpers.common.port_locks import UncontendedPortLock
 
 
 async def test_repositories_have_different_ports_also_if_only_one_is_up(
@@ -41,7 +42,7 @@ async def test_repositories_have_different_ports_also_if_only_one_is_up(
         return found
 
     def choose_port(home: RepositoryHome) -> int:
-        return choose_base_port(home, None, 1, LocalServer())
+        return choose_base_port(home, None, 1, LocalServer(), UncontendedPortLock())
 
     atlas = await home("atlas")
     other = await home("other")

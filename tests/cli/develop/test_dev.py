@@ -24,6 +24,7 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.file_locks import try_lock_file
 from cluster.standins import agent
 from swoosh.client import Key
+from tests.helpers.common.port_locks import UncontendedPortLock
 from tests.helpers.node.terminal import swoosh
 
 DEV = ("http://127.0.0.1:22001", "http://127.0.0.1:22002")
@@ -167,7 +168,7 @@ def test_a_named_port_that_is_in_use_is_refused(offset, tmp_path):
 def test_a_default_port_that_is_in_use_is_replaced(tmp_path, monkeypatch):
     said = []
     monkeypatch.setattr(node_ports, "is_port_in_use", lambda address: address[1] == 8202)
-    dev_folder.prepare_cluster_folder(tmp_path / "new", None, SystemClock(), said.append)
+    dev_folder.prepare_cluster_folder(tmp_path / "new", None, UncontendedPortLock(), SystemClock(), said.append)
     assert node_ports.read_node_ports(tmp_path / "new")[0] == 8111 and "port 8111, not 8101" in said[0]
 
 
@@ -190,7 +191,7 @@ def test_a_kept_cluster_has_private_keys_and_keeps_its_ports_unless_others_are_n
     (folder / ".swoosh-dev.draft" / "keys").mkdir(parents=True)  # of a start that was killed
 
     def port_after_start(port):
-        dev_folder.prepare_cluster_folder(folder, port, SystemClock(), print)
+        dev_folder.prepare_cluster_folder(folder, port, UncontendedPortLock(), SystemClock(), print)
         return node_ports.read_node_ports(folder)[0]
 
     assert port_after_start(first) == first
