@@ -67,8 +67,9 @@ async def test_a_denial_blocks_projects_until_it_ends_and_a_silent_authority_doe
         "proposer", "INGESTION_SOURCES_RESOLVED", {"sources": ["https://example.org/repository"]}
     )
 
-    with pytest.raises(HTTPError, match="400"):
+    with pytest.raises(HTTPError, match="400") as refusal:
         order(authority, status="unheard of")
+    refusal.value.close()
     order(authority, status="denied")
     await project.wait_for_phase("License", "EXPIRED")
     async with cluster.open_client("proposer") as client:

@@ -23,6 +23,7 @@ def pretend(set_attribute=setattr, delete_attribute=delattr, full_sync=os.fsync)
     for module, names in LINUX_ONLY.items():
         for name in filter(vars(module).__contains__, names):
             delete_attribute(module, name)
+    set_attribute(os, "process_cpu_count", os.cpu_count)  # as Python does where it has no sched_getaffinity
     set_attribute(system, "IS_LINUX", False)
     set_attribute(system, "_PROC", Path(os.devnull))
     set_attribute(system, "_call_prctl", None)
