@@ -26,7 +26,7 @@ SOURCES = {
 }
 """Says where a program comes from, if not from the Debian package of its name."""
 
-LAST_RELEASE = "5f940263"
+LAST_RELEASE = "98e638dc"
 """The commit with which the benchmarks and `make compare-rules` compare the working tree."""
 
 
