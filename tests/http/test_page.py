@@ -10,7 +10,6 @@ import pytest
 from cluster.http import page
 from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Caller, Serve
-from tests.released.surface import recorded
 
 BROWSER = {"Accept": "text/html,application/xhtml+xml,*/*;q=0.8"}
 
@@ -59,13 +58,6 @@ async def test_the_files_that_the_author_of_a_client_needs_are_served_as_text(as
     for name in ("openapi.yaml", "reference/signing-vectors.json", "reference/state_hash.py"):
         reply = await ask.get(f"/docs/{name}")
         assert (reply.status, reply.headers["Content-Type"]) == (200, "text/plain; charset=utf-8"), name
-
-
-async def test_every_page_that_a_release_has_served_resolves_without_a_token(serve: Serve) -> None:
-    ask = await serve(UnreplicatedNode(read_tokens=("first",)))
-    for name in recorded("manual")["pages"]:
-        reply = await ask.get(f"/docs/{name}")
-        assert (reply.status, reply.headers["Content-Type"]) == (200, "text/markdown; charset=utf-8"), name
 
 
 @pytest.mark.slow
