@@ -6,15 +6,16 @@ import re
 import xml.etree.ElementTree as xml
 from pathlib import Path
 
+import click
 import pytest
 
 from cluster.config import packaged_chart
 from docs.generate import files
 from docs.generate.docstrings import read_member_descriptions
 from docs.generate.markdown import escape_plain_text, link_manual_paths
+from swoosh.entry_point import main
 from swoosh.state import RunKind, RunOutcome
 from tests.docs.pages import DOCS
-from tests.released import surface
 
 PAGES = files.render_files()
 
@@ -57,9 +58,17 @@ def test_without_graphviz_nothing_is_written(tmp_path: Path, monkeypatch: pytest
         files.write_files()
 
 
+def list_commands(name, command):
+    if isinstance(command, click.Group):
+        context = click.Context(command)
+        for word in command.list_commands(context):
+            yield f"{name} {word}"
+            yield from list_commands(f"{name} {word}", command.get_command(context, word))
+
+
 def test_every_command_is_listed_once() -> None:
     headings = re.findall(r"^### `(.+)`$", PAGES["reference/commands.md"], re.MULTILINE)
-    assert sorted(headings) == sorted(name for name in surface.commands() if name.startswith("swoosh "))
+    assert sorted(headings) == sorted(list_commands("swoosh", main))
 
 
 def test_every_route_is_listed_once() -> None:
