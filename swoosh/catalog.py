@@ -18,7 +18,6 @@ import msgspec
 
 from swoosh.errors import ChartError
 from swoosh.facts import NewestFacts, StoredFact
-from swoosh.old_names import restore_old_names
 from swoosh.outcome import GuardOutcome
 from swoosh.settings import get_setting_value
 from swoosh.state import (
@@ -236,6 +235,3 @@ def check_chart_names_registered(chart: Chart) -> None:
             ]
     if problems:
         raise ChartError("; ".join(problems))
-
-
-restore_old_names(__name__)

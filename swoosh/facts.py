@@ -23,7 +23,6 @@ from swoosh.errors import DECODE_ERRORS, Malformed
 from swoosh.hashing import digest
 from swoosh.hlc import duration_text
 from swoosh.merkle import MerkleMap
-from swoosh.old_names import restore_old_names
 from swoosh.principal import normalise
 
 Name = Annotated[str, Meta(max_length=limits.NAME_CHARS_MAX)]
@@ -571,6 +570,3 @@ def explain_fact_refusal(
     if fact.gathered_term is not None and fact.gathered_term != term:
         return f"the leader of term {fact.gathered_term} gathered this fact, but the term is now {term}"
     return None
-
-
-restore_old_names(__name__)

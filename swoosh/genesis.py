@@ -20,7 +20,6 @@ from swoosh.errors import Malformed
 from swoosh.hashing import HASH_PREFIX, digest, is_hex
 from swoosh.hlc import ZERO_HLC
 from swoosh.merkle import MerkleMap
-from swoosh.old_names import restore_old_names
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 from swoosh.regions.registry import ALLOWED_FLAG_VALUES
 from swoosh.schema import SCHEMA_HASH
@@ -217,6 +216,3 @@ def _is_dns_label(text: str) -> bool:
         and not text.startswith("-")
         and not text.endswith("-")
     )
-
-
-restore_old_names(__name__)

@@ -12,8 +12,6 @@ from typing import Any
 
 import msgspec
 
-from swoosh.old_names import restore_old_names
-
 
 class Code(StrEnum):
     """Lists every reason to refuse a request, grouped by the component that decides."""
@@ -347,6 +345,3 @@ def _convert_to_unknown_outcome(answer: Refused | Unavailable) -> Unavailable:
     return build_unknown_outcome_response(
         f"an earlier attempt may still be applied; the last one ended with {answer.code}"
     )
-
-
-restore_old_names(__name__)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from swoosh.old_names import restore_old_names
 from swoosh.state import ClusterRegions, Erasure, Project, ProjectRegions, Regions, RemovedRecords, RetentionPolicy
 
 KEEP_EVERYTHING = RetentionPolicy()
@@ -51,6 +50,3 @@ def find_records_removed_between(before: Project | None, after: Project) -> Reco
     if now is None or now == then:
         return None
     return RecordRemoval(after.id, then.seq if then else 0, now.seq, get_last_erasure(after.regions) is not None)
-
-
-restore_old_names(__name__)

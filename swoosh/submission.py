@@ -13,7 +13,6 @@ import msgspec
 from swoosh import canonical, decision
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
 from swoosh.hashing import HASH_PREFIX, compute_hex_digest, digest
-from swoosh.old_names import restore_old_names
 from swoosh.state import Project, ProjectRegions
 from swoosh.wal import WalRecord
 
@@ -138,6 +137,3 @@ def format_submission_address(project: str, seq: int) -> str:
 def _format_artifact_address(record: WalRecord, content_hash: str) -> str:
     artifacts = format_submission_address(record.project, record.seq).removesuffix("submission.json")
     return f"{artifacts}artifacts/{content_hash.removeprefix(HASH_PREFIX)}"
-
-
-restore_old_names(__name__)

@@ -18,7 +18,6 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from swoosh.errors import Malformed
-from swoosh.old_names import restore_old_names
 
 PREFIX_CHARS_MIN = 3
 WIDTH_PER_PREFIX_CHAR_MAX = 320
@@ -178,6 +177,3 @@ def _extract_literal_prefix(items: list[_PatternItem]) -> str:
             break
         letters.append(item.literal_char)
     return "".join(letters)
-
-
-restore_old_names(__name__)

@@ -20,7 +20,6 @@ from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hashing import digest
 from swoosh.inputs import check_names
-from swoosh.old_names import restore_old_names
 from swoosh.settings_errors import convert_settings
 
 PATTERNS_MAX = 32
@@ -278,6 +277,3 @@ def _find_rule_verdict(rule: SecretRule, lines: tuple[VerdictLine, ...]) -> Find
 
 
 BUILT_IN = SecretPolicy()
-
-
-restore_old_names(__name__)

@@ -18,7 +18,6 @@ from cluster.shhh.pattern import TOKEN_CHAR_CLASS, CompiledPattern
 from cluster.shhh.policy import FindingAction, SecretPolicy, SecretRule, SecretSeverity
 from swoosh import limits
 from swoosh.hashing import digest
-from swoosh.old_names import restore_old_names
 
 REDACTED_PLACEHOLDER = "[REDACTED]"
 LINE_FEED = "\n"
@@ -248,6 +247,3 @@ def _redact_matches(text: str, start: int, suspects: list[_RulePattern]) -> str:
             kept.append(REDACTED_PLACEHOLDER)
         at = last
     return "".join([*kept, text[at:]])
-
-
-restore_old_names(__name__)

@@ -15,7 +15,6 @@ from pathlib import Path
 
 from cluster.runtime.paths import is_file
 from cluster.shhh.scanner import Scanner, SecretFinding
-from swoosh.old_names import restore_old_names
 
 FILE_BYTES_MAX = 32 << 20
 _SKIPPED_FOLDER_NAME = ".git"
@@ -86,6 +85,3 @@ def _read_file_text(path: Path, name: str) -> str:
     except OSError as error:
         raise FileNotScannedError(f"{name}: {error.strerror or error}") from None
     return decode_for_scanning(data)
-
-
-restore_old_names(__name__)

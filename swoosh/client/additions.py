@@ -17,7 +17,6 @@ import msgspec
 from swoosh import canonical
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, Malformed
 from swoosh.hashing import GENESIS_STATE_HASH, compute_hex_digest
-from swoosh.old_names import restore_old_names
 from swoosh.proposal import FIELD_HEADERS
 
 SHIM_KEY_PREFIX = "shim:"
@@ -181,6 +180,3 @@ def _add_missing_batch_fields(call: OriginalRequest, source: FieldValueSource) -
     if filled == members:
         return call.body
     return b"\n".join(filled) + b"\n" if lines else b"[" + b",".join(filled) + b"]"
-
-
-restore_old_names(__name__)

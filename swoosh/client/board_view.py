@@ -19,7 +19,6 @@ from swoosh.board_council import BoardCouncil
 from swoosh.client.answers import ClientError, Rejected, ResponseWithHlc
 from swoosh.client.client import Client
 from swoosh.client.task_index import IndexedTasks
-from swoosh.old_names import restore_old_names
 from swoosh.outcome import Code
 from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectHold, ProjectUsage, TaskRules
 
@@ -206,6 +205,3 @@ def sort_by_task_number(tasks: Mapping[str, BoardTask | None]) -> dict[str, Boar
     """Sort the tasks by their numbers, and leave out those that are None."""
     existing = ((name, task) for name, task in tasks.items() if task is not None)
     return dict(sorted(existing, key=lambda item: item[1].number))
-
-
-restore_old_names(__name__)

@@ -51,7 +51,6 @@ from swoosh.client.transport import (
     translate_aiohttp_errors,
 )
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, PicklableError
-from swoosh.old_names import get_uuid_method
 from swoosh.outcome import CONCLUSIVE_REFUSAL_CODES, Code
 
 WINDOW_CACHE_SECONDS = 1.0
@@ -331,7 +330,7 @@ class Shim:
 
         A proposal's key is usually derived from its content instead (additions.py).
         """
-        return f"shim:{get_uuid_method(self._entropy)()}" if self._keys_for_whoosh or place is Place.BODY else ""
+        return f"shim:{self._entropy.generate_uuid()}" if self._keys_for_whoosh or place is Place.BODY else ""
 
     async def _get_current_window(self, ask_window: WindowFetcher) -> str:
         """Return the id of the cluster's current time window, or an empty string if it is unknown.

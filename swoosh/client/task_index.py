@@ -16,7 +16,6 @@ from itertools import chain, filterfalse
 from typing import Any
 
 from swoosh.client import task_order
-from swoosh.old_names import restore_old_names
 from swoosh.state import BoardTask
 
 CHANGE_HISTORY_LENGTH = 64
@@ -312,6 +311,3 @@ def count_board_tasks(tasks: Mapping[str, BoardTask]) -> TaskCounts:
     if isinstance(tasks, IndexedTasks) and tasks.totals is not None:
         return tasks.totals
     return get_task_index(tasks).totals
-
-
-restore_old_names(__name__)

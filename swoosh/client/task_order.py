@@ -14,7 +14,6 @@ from collections.abc import Iterable, Mapping
 from itertools import chain
 from typing import NamedTuple
 
-from swoosh.old_names import restore_old_names
 from swoosh.state import BoardTask
 
 
@@ -57,6 +56,3 @@ def is_start_order_unaffected(old: BoardTask | None, new: BoardTask, tasks: Mapp
     if old.is_finished == new.is_finished:
         return True
     return new.is_finished and all(name in tasks and tasks[name].is_finished for name in new.after)
-
-
-restore_old_names(__name__)

@@ -30,7 +30,6 @@ from swoosh.client.task_index import (
     get_task_index,
     list_first_tasks_in_state,
 )
-from swoosh.old_names import restore_old_names
 from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import (
@@ -174,10 +173,6 @@ class BoardSnapshot(_RulesAndTasks):
         The counts cover the whole board, even if this snapshot is only an excerpt.
         """
         return count_board_tasks(self.tasks)
-
-
-Seen = BoardSnapshot
-"""This is the name under which earlier releases documented the class."""
 
 
 class FullBoardSnapshot(NamedTuple):
@@ -1197,6 +1192,3 @@ class Board:
         return await self.client.propose(
             transition, project=self.project, inputs=inputs, idem_key=idem_key, on_stale="resubmit"
         )
-
-
-restore_old_names(__name__)

@@ -25,7 +25,6 @@ from swoosh.client import pins
 from swoosh.client.dns import CACHE_SECONDS, add_lookup_problem, build_dns_resolver, describe_lookup_error, resolve_host
 from swoosh.client.proxies import PROXY_VARIABLE, add_proxy_advice, find_cluster_proxy
 from swoosh.errors import PicklableError
-from swoosh.old_names import restore_old_names
 
 if TYPE_CHECKING:
     import aiohttp
@@ -452,6 +451,3 @@ class ProxyUpstream:
     async def close(self) -> None:
         """Release the connections."""
         await self._sessions.aclose()
-
-
-restore_old_names(__name__)

@@ -15,7 +15,6 @@ A field that comes with a later chart is declared as ``name: T | UnsetType = UNS
 hash, so the states of older charts keep their hashes.
 """
 
-from swoosh.old_names import restore_old_names
 from swoosh.state.base import StateRegion, StateValue
 from swoosh.state.board.agents import AgentPause, AgentPool
 from swoosh.state.board.attempts import (
@@ -314,6 +313,3 @@ __all__ = [
     "read_outline",
     "select_stored_tasks",
 ]
-
-
-restore_old_names(__name__)
