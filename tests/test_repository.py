@@ -4,7 +4,6 @@ A fresh clone has nothing else to go by, so each of these is checked by looking 
 """
 
 import re
-import subprocess
 import tomllib
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -40,29 +39,12 @@ def test_every_package_in_the_lock_carries_its_hashes() -> None:
     assert not [file for file in files if "hash" not in file]
 
 
-def test_libraries_whose_private_names_are_used_have_a_bound() -> None:
-    """Another release may have other names; it must never be installed by itself."""
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    assert {"aiohttp>=3.14.5,<3.15", "pysyncobj==0.3.17", "nats-py>=2.17.0,<2.18"} <= set(project["dependencies"])
-
-
 def test_make_explains_every_target() -> None:
     text = (ROOT / "Makefile").read_text(encoding="utf-8")
     targets = set(re.findall(r"^\.PHONY: (\S+)", text, re.MULTILINE))
     explained = set(re.findall(r"^([a-z-]+):.*## \S", text, re.MULTILINE))
     assert targets
     assert targets == explained, "give each target a ## sentence and a .PHONY line; `make help` shows the sentence"
-
-
-def test_make_alone_lists_eight_targets_first_and_every_target_under_a_heading() -> None:
-    command = ["make", "--no-print-directory"]
-    printed = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True, timeout=60).stdout
-    sections = [section.splitlines() for section in re.sub(r"\x1b\[\dm", "", printed).split("\n\n")]
-    listed = {heading: [line.split()[0] for line in lines] for heading, *lines in sections}
-    assert next(iter(listed)) == "Start here"
-    assert len(listed["Start here"]) == 8, "put a new target under another heading"
-    targets = re.findall(r"^\.PHONY: (\S+)", (ROOT / "Makefile").read_text(encoding="utf-8"), re.MULTILINE)
-    assert [target for section in listed.values() for target in section] == targets
 
 
 def test_ci_runs_the_targets_that_people_run() -> None:

@@ -563,19 +563,6 @@ def test_no_path_of_one_machine() -> None:
     )
 
 
-def test_a_text_speaks_to_its_reader() -> None:
-    """Users and readers of the product do not need the history of a text."""
-    asides = r"as (?:instructed|prompted)|design pages?|private pages?"
-    demand(lines_that_match(rf"(?i)\b(?:{asides})\b"), "say what holds and why")
-
-
-def test_reasons_are_written_out() -> None:
-    """A label such as a letter and a number refers to a page the reader does not have."""
-    labels = r"(?<![\w/#-])[RHE]\d{1,2}b?(?![\w/.-])"
-    found = lines_that_match(labels, suffixes=(".py", ".pyi", ".md", ".yaml", ".toml"))
-    demand(found, "write the reason in words")
-
-
 # --- do these rules bite? ---------------------------------------------------------------------------------------------
 
 

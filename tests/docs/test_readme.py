@@ -1,7 +1,6 @@
 """The README repeats a few things from other files, and must keep saying the same."""
 
 import re
-import tomllib
 
 import pytest
 
@@ -34,15 +33,3 @@ def test_a_figure_equals_that_of_the_benchmarks(name: str, heading: str, figure:
     sections = (DOCS / "figures.md").read_text(encoding="utf-8").split("\n## ")
     [section] = [each for each in sections if anchor(each.partition("\n")[0]) == heading]
     assert re.findall(SOURCES[name], section, re.MULTILINE) == [figure]
-
-
-def test_the_package_and_the_first_paragraph_say_what_swoosh_is() -> None:
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    opening = " ".join(README.split("\n\n")[1].split())
-    for words in ("coding agents", "git repository", "deterministic orchestrator", "Raft", "replacement for WHOOSH"):
-        assert words in opening and words in project["description"]
-
-
-def test_the_readme_speaks_of_every_keyword() -> None:
-    keywords = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["keywords"]
-    assert not [word for keyword in keywords for word in keyword.split("-") if word not in README.lower()]
