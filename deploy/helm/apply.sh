@@ -153,7 +153,7 @@ elif [ -n "$(read_field statefulset/swoosh .metadata.name)" ]; then
   printf '%s\n' "$statefulset" | kube replace --dry-run=server -f - >/dev/null ||
     fail "Nothing was changed. Correct values.yaml, whose \`persistence\` must be that of the running StatefulSet. To" \
       "change it for new volumes, first run \`kubectl delete statefulset swoosh --cascade=orphan\`."
-  if [ -z "$running_id" ]; then # it is from deploy/kubernetes, and Helm would keep the fields that the chart lacks
+  if [ -z "$running_id" ]; then # it was made without Helm, and Helm would keep the fields that the chart lacks
     [ "$(read_field configmap/swoosh-cluster '.data.genesis\.json')" = "$(cat config/genesis.json)" ] ||
       fail "Another cluster runs in this namespace. Run \`swoosh convert\` on its directory, or set \`namespace\` in values.yaml."
     kube delete statefulset swoosh --cascade=orphan >/dev/null # its pods keep running

@@ -16,14 +16,9 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-import jsonschema  # type: ignore[import-untyped]
 import pytest
-import yaml
-from click.testing import CliRunner
 
 from chaos.live.outside import CLUSTERS, DEPLOY, HAPROXY
-from cluster import config
-from cluster.cli import main
 from cluster.http import responses
 from cluster.runtime.exits import ExitCode
 from swoosh.outcome import Code, Refused, Unavailable, build_unknown_outcome_response
@@ -31,9 +26,8 @@ from tests.helpers.needs import needs
 
 ROOT = Path(__file__).resolve().parents[2]
 ANSWERS = DEPLOY / "haproxy" / "answers"
-COMPOSE = DEPLOY / "compose" / "compose.yaml"
 UNIT = DEPLOY / "systemd" / "swoosh@.service"
-CONTAINERFILES = sorted(DEPLOY.rglob("Containerfile"))
+CONTAINERFILE = DEPLOY / "container" / "Containerfile"
 SCHEMA = Path(__file__).parent / "compose-spec.json"
 EXPOSURE_MAX = 20
 """The highest exposure, out of 100, that systemd-analyze may report for a unit."""
@@ -164,103 +158,27 @@ def test_systemd_keeps_starting_a_node_whose_disk_is_full() -> None:
 
 @pytest.mark.slow
 @needs_hadolint
-@pytest.mark.parametrize("path", CONTAINERFILES, ids=lambda path: path.parent.name)
-def test_hadolint_reports_no_problems(path: Path, tmp_path: Path) -> None:
-    checked = run(HADOLINT, path)
+def test_hadolint_reports_no_problems(tmp_path: Path) -> None:
+    checked = run(HADOLINT, CONTAINERFILE)
     assert (checked.returncode, checked.stdout) == (0, "")
     worse = tmp_path / "Containerfile"
-    worse.write_text(path.read_text() + "USER root\n")
+    worse.write_text(CONTAINERFILE.read_text() + "USER root\n")
     assert run(HADOLINT, worse).returncode != 0, "it would have been told"
 
 
-@pytest.mark.parametrize("path", CONTAINERFILES, ids=lambda path: path.parent.name)
-def test_the_image_keeps_the_contract_of_v1(path: Path) -> None:
-    text = path.read_text()
+def test_the_image_keeps_the_contract_of_v1() -> None:
+    text = CONTAINERFILE.read_text()
     assert 'CMD ["curl", "-f", "http://localhost:8080/health"]' in text
-    assert f"podman build --format docker -f {path.relative_to(ROOT)} " in text, "podman would drop the health check"
+    assert "HEALTHCHECK --interval=30s --timeout=10s --retries=3 --start-period=40s " in text
+    build = f"podman build --format docker -f {CONTAINERFILE.relative_to(ROOT)} "
+    assert build in text, "podman would drop the health check"
     assert re.search(r"install -y --no-install-recommends curl\b", text)
     assert re.search(r"^USER [1-9]\d*:[1-9]\d*$", text, re.MULTILINE), "not root"
 
 
-# --- compose ----------------------------------------------------------------------------------------------------------
+def test_the_image_has_git_for_the_helper() -> None:
+    assert re.search(r"apt-get install .* git\b", CONTAINERFILE.read_text())
 
 
-@pytest.fixture(scope="module")
-def compose() -> dict[str, Any]:
-    return dict(yaml.safe_load(COMPOSE.read_text()))
-
-
-def complaints(document: dict[str, Any]) -> list[str]:
-    """The errors of a file under the schema of the Compose Specification."""
-    schema = json.loads(SCHEMA.read_text())
-    checker = jsonschema.validators.validator_for(schema)
-    return [error.message for error in checker(schema).iter_errors(document)]
-
-
-def test_the_schema_is_unchanged() -> None:
+def test_the_schema_of_compose_files_is_unchanged() -> None:
     assert sha256(SCHEMA.read_bytes()).hexdigest() in SCHEMA.with_suffix(".md").read_text()
-
-
-def test_the_compose_file_is_valid(compose: dict[str, Any]) -> None:
-    assert complaints(compose) == []
-    assert complaints({**compose, "services": {"swoosh": {"helthcheck": {}}}}), "it would have been told"
-
-
-def test_the_compose_file_keeps_the_contract_of_the_guide(compose: dict[str, Any]) -> None:
-    services = compose["services"]
-    [port] = services["swoosh"]["ports"]
-    assert port == {"target": 8080, "published": 8800, "protocol": "tcp", "mode": "ingress"}
-    nodes = [services[f"swoosh-{number}"] for number in (1, 2, 3)]
-    for service in (services["swoosh"], *nodes):
-        check = service["healthcheck"]
-        assert check["test"] == ["CMD", "curl", "-f", "http://localhost:8080/health"]
-        assert {check[name] for name in ("interval", "timeout", "start_period")} == {"30s", "10s", "40s"}
-        assert check["retries"] == 3
-    for node in nodes:
-        assert "/app/data" in [volume["target"] for volume in node["volumes"]]
-        assert node["environment"]["SWOOSH_LISTEN_ADDR"] == ":8080"
-    assert services["chorus"]["environment"] == [
-        "WHOOSH_API_BASE_URL=${SWOOSH_API_BASE_URL:-http://swoosh:8080}",
-        "WHOOSH_API_ENABLED=true",
-    ]
-
-
-@pytest.mark.slow
-def test_the_command_in_the_compose_file_makes_the_cluster_it_starts(compose: dict[str, Any], tmp_path: Path) -> None:
-    """Read by the node as it will be in its container, where its directory is /app/data."""
-    [words] = re.findall(r"^#   swoosh (init .*?) +#", COMPOSE.read_text(), re.MULTILINE)
-    made = CliRunner().invoke(
-        main, [str(tmp_path / "cluster") if word == "cluster" else word for word in words.split()]
-    )
-    assert made.exit_code == 0, made.output
-    for number in (1, 2, 3):
-        service = compose["services"][f"swoosh-{number}"]
-        for volume in service["volumes"]:
-            assert (tmp_path / volume["source"]).exists(), f"{volume['source']} is what init makes"
-        home = tmp_path / "cluster" / f"node-{number}"
-        app = tmp_path / f"app-{number}"
-        app.mkdir()
-        shutil.copytree(home, app / "data")
-        for name in ("genesis.json", "license.json"):
-            shutil.copy(tmp_path / "cluster" / name, app)
-        told = {name: value.replace("/app/", f"{app}/") for name, value in service["environment"].items()}
-        found = config.load_config(app / "data" / "swoosh.toml", told)
-        assert found.notices == () and found.load_genesis() and found.license_path.exists()
-        assert found.http == ("", 8080) and found.store_path.exists()
-        assert found.members[f"node-{number}"] == (f"swoosh-{number}", 8180) and found.peer == ("", 8180)
-
-
-def test_the_load_balancer_uses_the_addresses_of_the_nodes(compose: dict[str, Any]) -> None:
-    told = compose["services"]["swoosh"]["environment"]
-    asked = set(re.findall(r"SWOOSH_LB_NODE_\d", HAPROXY.read_text()))
-    assert told == {name: f"swoosh-{name[-1]}:8080" for name in asked}
-
-
-@pytest.mark.parametrize("path", [COMPOSE, DEPLOY / "swarm" / "helper.yaml"], ids=["compose", "swarm"])
-def test_the_helper_has_git_and_a_home_with_its_key_and_opens_no_port(path):
-    document = yaml.safe_load(path.read_text())
-    helper = document["services"]["helper"]
-    [home] = helper["volumes"]
-    assert complaints(document) == [] and "ports" not in helper
-    assert str(Path(helper["command"][-1]).parent) == home["target"] == helper["environment"]["HOME"]
-    assert re.search(r"apt-get install .* git\b", (DEPLOY / "container" / "Containerfile").read_text())

@@ -8,6 +8,7 @@ import shutil
 import ssl
 import subprocess
 import threading
+import tomllib
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from importlib.metadata import Distribution, version
@@ -85,6 +86,37 @@ def test_swarm_has_one_container_on_a_store_a_balancer_on_each_machine_and_bound
     assert [url.partition("@")[2] for url in open_directory(path.parents[2]).summary.addresses] == [
         f"{machine}:8800" for machine in MACHINES["swarm"]
     ]
+
+
+def test_the_compose_file_keeps_the_contract_of_the_guide(tmp_path):
+    """The guide's own health check is that of the image."""
+    services = read_yaml(prepare(make_directory(tmp_path / "cluster", "compose")) / "compose.yaml")["services"]
+    assert services["swoosh"]["ports"] == [{"target": 8080, "published": 8800}]
+    nodes = [services[f"swoosh-{number}"] for number in (1, 2, 3)]
+    for service in (services["swoosh"], *nodes):
+        check = service["healthcheck"]["test"]
+        assert (check[:2], check[-1]) == (["CMD", "curl"], "http://127.0.0.1:8080/health/live")
+    for node in nodes:
+        assert "/app/data" in [volume["target"] for volume in node["volumes"]]
+        assert node["environment"]["SWOOSH_LISTEN_ADDR"] == ":8080"
+    helper = services["helper"]
+    assert helper["environment"]["SWOOSH_ENDPOINTS"] == "http://swoosh:8080", "CHORUS calls the same address"
+    assert helper["environment"]["HOME"] == helper["volumes"][0]["target"]
+    assert "ports" not in helper
+
+
+def test_the_example_for_swoosh_chaos_fits_the_stack(tmp_path):
+    """It names services `swoosh_$CHAOS_NODE`, and finds a node's container on the host of its endpoint."""
+    commands = tomllib.loads(find_deploy_path("chaos/swarm.toml").read_text())
+    assert all("swoosh_$CHAOS_NODE" in command for fault in commands.values() for command in fault.values())
+    directory = make_directory(tmp_path / "cluster", "swarm", MACHINES["swarm"])
+    ports = {"node-1": 8801, "node-2": 8802, "node-3": 8803}
+    edit(directory / "docker.yaml", "node_ports: {}", f"node_ports: {json.dumps(ports)}")
+    generated = prepare(directory)
+    assert "name=swoosh" in (generated / "cluster.sh").read_text().splitlines()
+    for node, published in ports.items():
+        [port] = read_yaml(generated / f"stack/{node}.yaml")["services"][node]["ports"]
+        assert (port["mode"], port["published"]) == ("host", published)
 
 
 def test_the_helper_and_the_backups_require_their_cluster(secured):

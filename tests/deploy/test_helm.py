@@ -166,12 +166,23 @@ def test_probes_helper_and_backups_follow_tls(directory, tmp_path):
 def test_the_defaults_keep_nodes_apart_and_volumes_as_released(directory):
     objects = render(directory)
     nodes = objects["StatefulSet", "swoosh"]["spec"]
-    released = next(yaml.safe_load_all((ROOT / "deploy/kubernetes/nodes.yaml").read_text()))["spec"]
     pod = nodes.pop("template")["spec"]
-    released_pod = released.pop("template")["spec"]
-    assert nodes["updateStrategy"].pop("rollingUpdate") == {"partition": 0}
-    assert nodes == released
-    assert pod["containers"][0]["volumeMounts"][0] == released_pod["containers"][0]["volumeMounts"][0]
+    assert nodes == {
+        "serviceName": "swoosh-members",
+        "replicas": 3,
+        "ordinals": {"start": 1},
+        "podManagementPolicy": "Parallel",
+        "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}},
+        "persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"},
+        "selector": {"matchLabels": {"app.kubernetes.io/name": "swoosh"}},
+        "volumeClaimTemplates": [
+            {
+                "metadata": {"name": "data"},
+                "spec": {"accessModes": ["ReadWriteOncePod"], "resources": {"requests": {"storage": "20Gi"}}},
+            }
+        ],
+    }
+    assert pod["containers"][0]["volumeMounts"][0] == {"name": "data", "mountPath": "/app/data", "subPath": "node"}
     assert pod["containers"][0]["image"] == "registry.example:5000/swoosh:1.10"
     assert pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"] == ["sleep", "5"]
     assert pod["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] == [

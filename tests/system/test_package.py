@@ -103,9 +103,9 @@ def is_sent_to_the_builder(name, rules):
     return True
 
 
-def copy_as_an_image_build_does(checkout, image, folder):
-    """Follow the COPY lines of a Containerfile. Return its text."""
-    recipe = (ROOT / "deploy" / image / "Containerfile").read_text()
+def copy_as_an_image_build_does(checkout, folder):
+    """Follow the COPY lines of the Containerfile. Return its text."""
+    recipe = (ROOT / "deploy" / "container" / "Containerfile").read_text()
     rules = re.findall(r"^[^#\n].*", (ROOT / ".dockerignore").read_text(), re.MULTILINE)
     for names, target in re.findall(r"^COPY (?!--from)(.+) /?(\S+)$", recipe, re.MULTILINE):
         for source in (checkout / name for name in names.split()):
@@ -118,17 +118,11 @@ def copy_as_an_image_build_does(checkout, image, folder):
 
 
 def test_the_image_installs_the_same_wheel(checkout, built, tmp_path):
-    copy_as_an_image_build_does(checkout, "container", tmp_path)
-    assert not [*tmp_path.rglob("ca.key"), *tmp_path.glob("deploy/compose/prod")]
+    copy_as_an_image_build_does(checkout, tmp_path)
+    assert not list(tmp_path.rglob("ca.key"))
     run(UV, "build", "--quiet", "--wheel", cwd=tmp_path)
     [wheel] = built.glob("*.whl")
     assert filecmp.cmp(wheel, tmp_path / "dist" / wheel.name, shallow=False)
-
-
-def test_the_load_balancers_image_has_only_its_own_files(checkout, tmp_path):
-    copy_as_an_image_build_does(checkout, "haproxy", tmp_path)
-    answers = {Path(name).name for name in read_manifest() if name.startswith("deploy/haproxy/answers/")}
-    assert {file.name for file in tmp_path.rglob("*") if file.is_file()} == {"haproxy.cfg", *answers}
 
 
 def test_both_distributions_carry_the_license(built: Path) -> None:
@@ -243,7 +237,7 @@ def test_the_dockerfile_copies_everything_its_command_needs(checkout: Path, tmp_
     """Runs the build stage without a container: copies the files of its COPY lines, and runs the install command."""
     source = tmp_path / "source"
     environment = tmp_path / "opt"
-    recipe = copy_as_an_image_build_does(checkout, "container", source)
+    recipe = copy_as_an_image_build_does(checkout, source)
     [words] = re.findall(r"^RUN uv (.+)$", recipe, re.MULTILINE)
     subprocess.run(
         [UV, *words.split(), "--quiet", "--python", sys.executable],

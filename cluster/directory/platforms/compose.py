@@ -29,7 +29,7 @@ RELEASED_SUBNET = "10.231.1.0/24"
 
 
 class Compose(docker.DockerPlatform):
-    """Writes a Compose file, whose services have the same names as those in deploy/compose/compose.yaml."""
+    """Writes a Compose file, whose services have the names that a converted cluster's containers already have."""
 
     settings_type = DockerSettings
 

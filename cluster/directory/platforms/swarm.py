@@ -52,7 +52,7 @@ class _SwarmFile(NamedTuple):
 
 
 class Swarm(docker.DockerPlatform):
-    """Writes a stack, whose services, labels and networks have the same names as those in deploy/swarm/stack.yaml."""
+    """Writes a stack, whose services, labels and networks have the names that those of a converted cluster already have."""
 
     settings_type = SwarmSettings
 

@@ -17,8 +17,6 @@ from swoosh.state import MergeQueue
         ("apply/helper.sh", "./apply"),
         ("helm/swoosh/templates/helper.yaml", "./apply"),
         ("systemd/swoosh-helper.service", "sudo systemctl"),
-        ("compose/compose.yaml", "docker compose"),
-        ("swarm/helper.yaml", "docker service"),
     ],
 )
 def test_all_views_show_the_command_of_the_deployment(file, program, monkeypatch):

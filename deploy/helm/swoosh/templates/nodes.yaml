@@ -11,7 +11,7 @@
 {{- end }}
 {{- $terms := append (dig "podAntiAffinity" $strength list .Values.affinity) $apart }}
 {{- $affinity := merge (dict "podAntiAffinity" (dict $strength $terms)) .Values.affinity }}
-# Its immutable fields and the store's path are those of deploy/kubernetes, so that it can adopt such a cluster.
+# Its immutable fields and the store's path must never change: existing volumes and converted clusters depend on them.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
