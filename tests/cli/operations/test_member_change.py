@@ -1,5 +1,7 @@
 """The files and arguments of `swoosh member change`. tests/system/test_member_change.py runs it on real nodes."""
 
+import re
+
 import pytest
 from click.testing import CliRunner
 
@@ -49,9 +51,16 @@ def test_a_node_that_cannot_be_made_leaves_nothing(files):
     assert not list(files.path.glob("*new*"))
 
 
-def test_an_inline_table_is_not_edited_wrongly():
-    with pytest.raises(config.Misconfigured, match=r"below a line \[http\]"):
-        set_toml_keys('http = {listen = ":1"}\n', "http", {"listen": ":2"})
+@pytest.mark.parametrize(
+    "text",
+    [
+        'http = {listen = ":1"}  # ours\n',
+        'http.listen = ":1"  # ours\n',
+        '[http]\nlisten = [\n  ":1",\n]\n# ours\n',
+    ],
+)
+def test_a_key_is_changed_however_it_is_written(text):
+    assert set_toml_keys(text, "http", {"listen": ":2"}) == re.sub(r'\[\n.*\n\]|":1"', '":2"', text)
 
 
 @pytest.mark.parametrize(
