@@ -1,4 +1,4 @@
-"""Reads the durations that options take: a number of seconds, or numbers with units, such as `2min` or `1h30min`."""
+"""Reads the durations that options take, such as `90`, `2min` or `1h30min`, and formats measured ones for people."""
 
 from __future__ import annotations
 
@@ -17,6 +17,24 @@ def parse_duration(text: str) -> int | None:
     if not re.fullmatch(f"(?:{_PART_PATTERN})+", text):
         return None
     return sum(int(count) * _SECONDS_BY_UNIT[unit] for count, unit in re.findall(_PART_PATTERN, text))
+
+
+def format_duration(ms: float) -> str:
+    """Format a measured duration with at most two units, such as `0.8 s`, `41 s`, `3 min 5 s` or `8 h`.
+
+    `humanize.precisedelta` would be three times as long. `duration_text` is for waits, and so rounds up to one unit.
+    """
+    if ms < 100:
+        return f"{ms:.0f} ms"
+    if ms < 9_950:
+        return f"{ms / 1_000:.1f} s"
+    seconds = round(ms / 1_000)
+    for large, small in (("d", "h"), ("h", "min"), ("min", "s")):
+        if seconds >= _SECONDS_BY_UNIT[large]:
+            small_per_large = _SECONDS_BY_UNIT[large] // _SECONDS_BY_UNIT[small]
+            count, rest = divmod(round(seconds / _SECONDS_BY_UNIT[small]), small_per_large)
+            return f"{count} {large} {rest} {small}" if rest else f"{count} {large}"
+    return f"{seconds} s"
 
 
 class SecondsRange(click.FloatRange):

@@ -10,7 +10,8 @@ from enum import StrEnum, auto
 
 from msgspec.structs import replace
 
-from cluster.events.event import Event, format_duration
+from cluster.common.durations import format_duration
+from cluster.events.event import Event
 
 
 class ElectionCause(StrEnum):

@@ -90,16 +90,3 @@ class Event(msgspec.Struct, frozen=True, kw_only=True):
             return self
         until_ms = None if self.until_ms is None else self.until_ms + ms
         return msgspec.structs.replace(self, at_ms=self.at_ms + ms, until_ms=until_ms)
-
-
-def format_duration(ms: float) -> str:
-    """Format a duration, so that the end of an incident can be found: `0.8 s`, `41 s`, `3 min 5 s` or `2 h 5 min`."""
-    if ms < 100:
-        return f"{ms:.0f} ms"
-    if ms < 10_000:
-        return f"{ms / 1000:.1f} s"
-    minutes, seconds = divmod(round(ms / 1000), 60)
-    hours, minutes = divmod(minutes, 60)
-    if hours:
-        return f"{hours} h {minutes} min"
-    return f"{minutes} min {seconds} s" if minutes else f"{seconds} s"

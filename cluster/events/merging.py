@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from cluster.common.durations import format_duration
 from cluster.events.consequences import (
     CUT_OFF_CODES,
     TOLERANCE_MS,
@@ -16,7 +17,7 @@ from cluster.events.consequences import (
     drop_effects_of_starved_nodes,
 )
 from cluster.events.elections import merge_election
-from cluster.events.event import Event, EventKind, EventState, StopCause, format_duration
+from cluster.events.event import Event, EventKind, EventState, StopCause
 from cluster.events.problems import NodeProblemCode, is_caused_by_clocks
 
 

@@ -11,8 +11,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import zip_longest
 from typing import NamedTuple
 
+from cluster.common.durations import format_duration
 from cluster.events.elections import ElectionCause, has_stopped_before
-from cluster.events.event import Event, EventKind, EventState, Operation, format_duration
+from cluster.events.event import Event, EventKind, EventState, Operation
 from cluster.events.history import HISTORY_DAMAGED_CODE
 from cluster.events.problems import NodeProblemCode, is_caused_by_clocks
 

@@ -6,8 +6,9 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
+from cluster.common.durations import format_duration
 from cluster.common.text import format_count_with_noun
-from cluster.events.event import Event, EventKind, format_duration
+from cluster.events.event import Event, EventKind
 from cluster.events.history import HISTORY_DAMAGED_CODE
 from cluster.events.outages import Availability, Period
 from cluster.events.problems import NodeProblemCode

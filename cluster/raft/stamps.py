@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from cluster.common.durations import format_duration
 from cluster.raft.interfaces import EntryQueue, LogTimeProvider
 from cluster.raft.journal import Journal
 from cluster.raft.replica import Replica, extract_entry_payload
@@ -16,7 +17,6 @@ from cluster.raft.skew import ClockJump, ClockSkewMonitor
 from cluster.raft.store_identities import PeerStoreTracker
 from cluster.raft.timeouts import RaftTiming
 from cluster.runtime.clock import Clock
-from swoosh.hlc import duration_text
 
 AHEAD_LOG_ADVANCE_US_MAX = 86_400_000_000
 """If the log's time is already ahead of the members' clocks, a new entry's timestamp may be up to this many
@@ -194,14 +194,4 @@ def _describe_clock_error(node: str, ahead_us: int) -> str:
 
 
 def _format_duration(us: int) -> str:
-    """Give a measured time, such as `10 s`, `2 min 20 s` or `8 h`. `duration_text` alone would round it up."""
-    ms = abs(us) // 1_000
-    seconds = round(ms / 1_000)
-    minutes = round(seconds / 60)
-    if seconds < 120:
-        return duration_text(1_000 * seconds if ms >= 1_000 else ms)
-    if minutes < 10 and seconds % 60:
-        return f"{seconds // 60} min {seconds % 60} s"
-    if 120 < minutes < 48 * 60 and minutes % 60:
-        return f"{minutes // 60} h {minutes % 60} min"
-    return duration_text(60_000 * minutes) if minutes < 48 * 60 else f"{round(minutes / (24 * 60))} days"
+    return format_duration(abs(us) // 1_000)

@@ -101,7 +101,7 @@ def test_a_period_within_an_outage_counts_only_its_own_part_and_no_later_restart
 def test_a_minority_cannot_know_whether_the_others_serve():
     events = [*FIRST, problem("a", "no_majority", "a", 940)]
     assert describe(events, silent=["b", "c"]) == (
-        "No known outage; for 1 min 0 s, it is unknown whether the cluster accepted work",
+        "No known outage; for 1 min, it is unknown whether the cluster accepted work",
     )
     assert describe(events)[1] == "had an outage, ongoing: its leader a had no contact with a majority"
 

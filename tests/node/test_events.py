@@ -129,9 +129,10 @@ def test_a_node_that_waits_for_its_processor_does_not_blame_its_disk(follower, m
         (9.98, "10 s"),
         (10.02, "10 s"),
         (140, "2 min 20 s"),
-        (3_601, "60 min"),
+        (3_601, "1 h"),
         (9_000, "2 h 30 min"),
-        (260_000, "3 days"),
+        (7_190, "2 h"),
+        (260_000, "3 d"),
     ],
 )
 def test_the_error_of_a_clock_is_rounded(group, follower, seconds, text):

@@ -134,8 +134,8 @@ async def test_a_clock_is_wrong(nemesis: Nemesis) -> None:
     """An admin accepts clocks that jumped together, and again when they are set back."""
     fault = await nemesis.begin_fault(FaultStep(do=FaultKind.CLOCK, to=FaultTarget.ALL, offset_ms=HOUR_MS))
     book = Runbook("A clock is wrong", nemesis.cluster, fault)
-    await says(nemesis.cluster, "all clocks jumped 60 min ahead")
-    book.quotes("all clocks jumped 60 min ahead")
+    await says(nemesis.cluster, "all clocks jumped 1 h ahead")
+    book.quotes("all clocks jumped 1 h ahead")
     asked = await book.run("swoosh clock accept", answer="y\n")
     assert "show the right time?" in asked.stderr
     await says(nemesis.cluster, "fault tolerance: 1")
