@@ -23,6 +23,7 @@ from functools import partial
 
 import msgspec
 import structlog
+from humanize import naturalsize
 
 from cluster.integrity.scrubber import StoreScrubber
 from cluster.proposals.disk_check import MIB, DiskMonitor
@@ -103,8 +104,8 @@ class _NoRoomForCompaction(Exception):
 
     def __init__(self, required: int, free: int) -> None:
         super().__init__(
-            f"waits for disk space: it needs {-(-required // MIB)} MiB free, and has {free // MIB} MiB. "
-            "It goes on by itself once you have made room"
+            f"waits for disk space: it needs {naturalsize(required, binary=True)} free, "
+            f"and has {naturalsize(free, binary=True)}. It goes on by itself once you have made room"
         )
         self.required = required
 

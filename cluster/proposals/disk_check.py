@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 import structlog
+from humanize import naturalsize
 
 from swoosh import facts, proposal
 from swoosh.chart import Chart
@@ -93,7 +94,8 @@ class DiskMonitor:
     @property
     def space_problem(self) -> str | None:
         if self.is_low:
-            return f"low disk space: {self.free_bytes // MIB} MiB free, {self._min_free_bytes // MIB} MiB are needed"
+            free = naturalsize(self.free_bytes, binary=True)
+            return f"low disk space: {free} free, {naturalsize(self._min_free_bytes, binary=True)} are needed"
         return None
 
     def compute_required_free_bytes(self, work_bytes: int) -> int:

@@ -191,7 +191,7 @@ def test_a_cleanup_waits_for_room_without_stopping_writes_and_then_goes_on(group
     index = erase(group)
     group.run_until(lambda: all(host.node.cleanup.progress.needs_free_bytes for host in group.live()), 30)
     progress = group.leading().node.cleanup.progress
-    assert "waits for disk space: it needs 272 MiB free, and has 256 MiB" in str(progress.problem)
+    assert "waits for disk space: it needs 272.0 MiB free, and has 256.0 MiB" in str(progress.problem)
     accepted(group.propose(group.leading().name, group.create("beacon")))
     for host in group.live():
         host.free_bytes = int(progress.needs_free_bytes or 0)

@@ -113,7 +113,7 @@ def test_a_node_with_little_space_left_forwards_and_says_so(group: Group, leader
     full.free_bytes = 200 << 20
     group.run(0.5)
     assert accepted(group.propose(full.name, group.create("atlas"))).project == "atlas", "the others have space"
-    assert full.node.health.reason == "low disk space: 200 MiB free, 256 MiB are needed"
+    assert full.node.health.reason == "low disk space: 200.0 MiB free, 256.0 MiB are needed"
     full.free_bytes = 300 << 20
     group.run(0.5)
     assert full.node.health.reason is None

@@ -1,4 +1,4 @@
-"""Shortens values, hashes and sizes for people to read."""
+"""Shortens values and hashes for people to read."""
 
 from __future__ import annotations
 
@@ -28,15 +28,6 @@ def shorten_principal(principal: str) -> str:
     The first characters would not do, since all principals begin alike.
     """
     return principal[-SHORT_HASH_CHARS:]
-
-
-def format_size(size: float) -> str:
-    """Format a number of bytes for people, such as ``1.5 GiB``."""
-    for unit in ("KiB", "MiB", "GiB"):
-        size /= 1024
-        if size < 1_000:
-            return f"{size:.{1 if 0 < size < 10 else 0}f} {unit}"
-    return f"{size / 1024:,.1f} TiB"
 
 
 def shorten_hash(text: str | None) -> str:

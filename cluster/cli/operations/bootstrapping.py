@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
+from humanize import naturalsize
 
-from cluster.cli.common.formatting import format_size
 from cluster.network.node_list import TARGET_NODE_HEADER
 from cluster.node.waiting import BOOTSTRAP_PATH, BootstrapOrder, BootstrapStep, EmptyDiskStatus, StorePhase
 from cluster.runtime.clock import Clock
@@ -220,7 +220,8 @@ class Bootstrapper:
         elif self.backup and status.received_bytes < (size := self.backup.stat().st_size):
             step = BootstrapStep.DATA
             data = await read_file_chunk(self.backup, status.received_bytes, PIECE_BYTES)
-            self._report_progress(node, f"has received {100 * status.received_bytes // size} % of {format_size(size)}")
+            percent = 100 * status.received_bytes // size
+            self._report_progress(node, f"has received {percent} % of {naturalsize(size, binary=True)}")
         order = BootstrapOrder(step, bootstrap.stores, self.key.principal, offset=status.received_bytes, data=data)
         signature = self.key.sign_order(order.list_signed_fields(), self._cluster_id)["signature"]
         body = msgspec.json.encode(msgspec.structs.replace(order, signature=signature))

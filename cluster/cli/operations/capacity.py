@@ -10,8 +10,8 @@ import math
 from typing import NamedTuple
 
 import click
+from humanize import naturalsize
 
-from cluster.cli.common.formatting import format_size
 from cluster.cli.common.messages import print_message
 from cluster.cli.common.output import output_option, print_result
 from cluster.common.durations import SecondsRange
@@ -170,13 +170,12 @@ def plan_capacity(
     if wanted:
         cache_mib = math.ceil(projects / wanted * PROJECT_CACHE_KIB / 1024)
         print_message(f"With 20 tasks in each project, project_cache_mib must be at least {cache_mib}.")
-    print_message(f"Each node writes up to {disk_gib:,} GiB a day.")
+    print_message(f"Each node writes up to {naturalsize(day_bytes, binary=True)} a day.")
     if stays is None:
-        print_message(
-            f"Without a retention period, that is {format_size(day_bytes * YEAR_DAYS)} a year; see --retention-days."
-        )
+        yearly = naturalsize(day_bytes * YEAR_DAYS, binary=True)
+        print_message(f"Without a retention period, that is {yearly} a year; see --retention-days.")
     else:
-        disk, of_tasks, in_memory, archive = (format_size(gib * GIB) for gib in stays)
+        disk, of_tasks, in_memory, archive = (naturalsize(gib * GIB, binary=True) for gib in stays)
         print_message(f"With the retention period, each node keeps about {disk} of that.")
         print_message(
             f"The ids and outcomes of removed tasks stay, and add {of_tasks} of disk a year. "

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 import click
+from humanize import naturalsize
 
-from cluster.cli.common.formatting import format_size
 from cluster.cli.common.output import print_table
 from swoosh.hlc import duration_text
 
@@ -30,7 +30,11 @@ def print_disk_table(reports: Mapping[str, Mapping[str, Any]]) -> None:
 
 def _build_disk_row(node: str, disk: Mapping[str, Any]) -> tuple[str | None, ...]:
     sizes = (*map((disk["used_bytes"] or {}).get, DISK_USAGE_PARTS), disk["live_bytes"], disk["free_bytes"])
-    return node, *(None if size is None else format_size(size) for size in sizes), _format_disk_forecast(disk)
+    return (
+        node,
+        *(None if size is None else naturalsize(size, binary=True) for size in sizes),
+        _format_disk_forecast(disk),
+    )
 
 
 def _format_disk_forecast(disk: Mapping[str, Any]) -> str:
@@ -42,4 +46,4 @@ def _format_disk_forecast(disk: Mapping[str, Any]) -> str:
         if seconds > MAX_FORECAST_YEARS * YEAR_SECONDS
         else duration_text(seconds * 1_000)
     )
-    return f"{left if seconds else 'now'}, at {format_size(disk['bytes_per_day'])} a day"
+    return f"{left if seconds else 'now'}, at {naturalsize(disk['bytes_per_day'], binary=True)} a day"

@@ -57,7 +57,7 @@ def test_it_says_what_no_cluster_can_do() -> None:
 def test_a_retention_period_bounds_the_disk() -> None:
     load = ("--agents", "1000", "--every", "86.4")  # a million steps a day
     assert plan(*load)["retention"] is None
-    assert "696 GiB a year" in swoosh("plan-capacity", *load).output
+    assert "696.2 GiB a year" in swoosh("plan-capacity", *load).output
     month, day = (plan(*load, "--retention-days", days, "--steps-per-task", "365")["retention"] for days in ("30", "1"))
     millions = {name: gib * (1 << 30) / 1e6 for name, gib in month.items()}
     assert millions == pytest.approx(

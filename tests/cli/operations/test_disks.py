@@ -20,7 +20,7 @@ def test_every_part_has_a_column(capsys):
     assert tuple(DiskCategory) == DISK_USAGE_PARTS
     head, measured, new = rows(capsys, n1={"disk": UNKNOWN | {"used_bytes": USED}}, n2={"disk": UNKNOWN}, old={})
     assert head[:3] == ["DISK OF", "RECORDS", "KEYS"]
-    assert measured[:8] == ["n1", "3.0 TiB", "25 GiB", "1.5 GiB", "64 MiB", "0 KiB", "2.0 KiB", "1.0 MiB"]
+    assert measured[:8] == ["n1", "3.0 TiB", "25.0 GiB", "1.5 GiB", "64.0 MiB", "0 Bytes", "2.0 KiB", "1023.0 KiB"]
     assert new == ["n2", *"-" * 8, "1.0 GiB", "not known yet"]
 
 
