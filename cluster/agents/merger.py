@@ -21,7 +21,6 @@ from contextlib import suppress
 from enum import Enum, auto
 from functools import partial
 
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.following.driver import FOLLOWING_WARNINGS, UserBranchFollower
 from cluster.agents.forges.interface import Forge
 from cluster.agents.git.push_guard import guard_pushes
@@ -37,6 +36,7 @@ from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.pull_requests.base_branch import BaseBranchTracker
 from cluster.agents.pull_requests.driver import PULL_REQUEST_WARNINGS, PullRequestDriver
 from cluster.agents.pull_requests.rule import DeliveryRuleManager, MergerStandbyReporter
@@ -100,7 +100,7 @@ class Merger:
 
     def __init__(
         self,
-        board: MergerBoardWithMemoryFallback,
+        board: PolicyAdoptingBoard,
         repository: MergeRepository,
         clock: Clock,
         notify: Callable[[str], None],
@@ -119,7 +119,7 @@ class Merger:
         log = self._log = MergerLog(board, notes, repository.machine)
         messages = MergeMessageWriter(board, self._warnings)
         checks = CheckRecorder(repository, log, notes, clock, check_seconds)
-        approvals = ApprovalChecker(repository, log, self._warnings)
+        approvals = ApprovalChecker(repository, log)
         self._batches = BatchTester(repository, log, checks, notes, clock)
         self._target = TargetBranchManager(repository, log, checks, notes, clock)
         self._queue = MergeQueueDriver(repository, log, self._target, self._batches, messages, approvals)
@@ -156,13 +156,6 @@ class Merger:
         """
         warned = (self._warnings.is_active(code) for code in _PROBLEMS_THAT_BLOCK_FOLLOWING)
         return self._notes.global_delay_reason is not None or self._standby.reason is not None or any(warned)
-
-    def list_unrecorded_warnings(self) -> list[Problem]:
-        """Return the merger's current warnings that the cluster's statechart is too old to record.
-
-        All other warnings are on the board.
-        """
-        return [Problem.from_warning(each) for each in self._board.unrecorded_warnings]
 
     async def run(self) -> None:
         """Merge accepted work or open pull requests for it, until cancelled.

@@ -19,7 +19,7 @@ from urllib.parse import unquote, urlsplit
 
 from msgspec.structs import replace
 
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
+from cluster.agents.active_statechart import StatechartTooOld, require_supported_statechart
 from cluster.agents.councils.interfaces import CouncilRepository
 from cluster.agents.forges import discovery
 from cluster.agents.forges.discovery import ForgeConnection, GitRemote
@@ -34,6 +34,7 @@ from cluster.agents.local.helper_remedies import PLAIN_REMEDY, build_base_branch
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.tasks.source_issue import map_issues_to_briefs
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.project_repository import read_project_repository
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.settings import WorkspaceOptions
@@ -59,6 +60,8 @@ SERVICE_RETRY_SECONDS = 60.0
 """Sets how long the helper waits before it restarts a project's merger or council service after a failure."""
 LISTING_RETRY_SECONDS = 1.0
 """Sets how long the helper waits before it asks an unavailable cluster for the list of projects again."""
+ACTIVATION_POLL_SECONDS = 10.0
+"""Sets how often the helper asks whether a statechart that is too old has been replaced."""
 FAILURE_REMINDER_SECONDS = 3_600.0
 """Sets the interval at which the helper reports the same failure of a project's service again."""
 
@@ -110,7 +113,7 @@ class HelperService(Enum):
     COUNCIL = "COUNCIL"
 
 
-class _SharedStreamBoard(MergerBoardWithMemoryFallback):
+class _SharedStreamBoard(PolicyAdoptingBoard):
     """Implements a project's board that learns of changes from the helper's single event stream for all projects.
 
     The board also prints a message for each task that is merged or reopened, and adds the helper's remedy to each
@@ -121,11 +124,10 @@ class _SharedStreamBoard(MergerBoardWithMemoryFallback):
         self,
         client: Client,
         project: str,
-        clock: Clock,
         say: Callable[[str], None],
         restart: Remedy = PLAIN_REMEDY,
     ) -> None:
-        super().__init__(client, project, clock)
+        super().__init__(client, project)
         self._say = say
         self._restart = restart
         self.repository: GitMergeRepository | None = None
@@ -177,9 +179,7 @@ class _SharedStreamBoard(MergerBoardWithMemoryFallback):
             rules = (await self.excerpt()).board.rules
             default = self.repository and await self.repository.find_default_branch()
             if default and rules.base not in ("", default):
-                return f"the repository has no branch {rules.base}", build_base_branch_remedy(
-                    self.project, rules, default
-                )
+                return f"the repository has no branch {rules.base}", build_base_branch_remedy(self.project, default)
         return "the repository lacks the base branch", Remedy(
             "Push it from a clone that has checked it out.", "git push origin HEAD"
         )
@@ -258,9 +258,7 @@ class Helper:
                     served = boards.setdefault(project, {})
                     for service in services:
                         if service not in served:
-                            served[service] = _SharedStreamBoard(
-                                self.client, project, self.clock, self.say, self.settings.restart
-                            )
+                            served[service] = _SharedStreamBoard(self.client, project, self.say, self.settings.restart)
                             if project not in reporters:
                                 reporters[project] = HelperProblemReporter(
                                     Board(self.client, project), self.clock, self.settings.restart
@@ -283,13 +281,23 @@ class Helper:
                     await HelperProblemReporter(board, self.clock, self.settings.restart).report(None, error)
 
     async def _fetch_needed_services(self) -> dict[str, list[HelperService]]:
-        """Fetch the services that each project needs. Retry until the cluster responds."""
+        """Fetch the services that each project needs. Retry until the cluster responds.
+
+        Also wait for the activation of a supported statechart. Exiting would fail the deployment that precedes it.
+        """
+        has_asked_for_activation = False
         while True:
             try:
+                await require_supported_statechart(self.client)
                 return {
                     row["project"]: _list_needed_services(row["phases"])
                     async for row in self.list_projects(self.client)
                 }
+            except StatechartTooOld as error:
+                if not has_asked_for_activation:
+                    self.say(str(error))
+                has_asked_for_activation = True
+                await self.clock.sleep(ACTIVATION_POLL_SECONDS)
             except Unavailable as error:
                 self.say(str(error))
                 await self.clock.sleep(max(LISTING_RETRY_SECONDS, error.retry_after))

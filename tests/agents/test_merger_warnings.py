@@ -5,7 +5,7 @@ from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from swoosh.problem_codes import ProblemCode
 from swoosh.state import Delivery
 from tests.helpers.agents.merging import sure
-from tests.helpers.agents.virtual_team import on_virtual_time, story
+from tests.helpers.agents.virtual_team import story
 from tests.helpers.standins.forge_servers.server import reply_of
 
 
@@ -16,7 +16,7 @@ async def break_main(team):
     await team.until(lambda: DEFAULT_TARGET_BRANCH in team.branches)
     team.fails = lambda files, _: files.get("state") == "broken\n"
     team.push("main", {"state": "broken\n"})
-    await team.until(lambda: team.warnings() or helper.merger.list_unrecorded_warnings())
+    await team.until(team.warnings)
     return helper
 
 
@@ -95,23 +95,3 @@ async def test_errors_of_a_forge_are_warnings_until_it_answers_again(team):
         await team.until(lambda code=code: team.warnings() == [code], 600)
         team.forge.interfere = lambda _: None
         await team.until(lambda: not team.warnings(), 600)
-
-
-def test_statechart_5_leaves_a_warning_with_its_merger_until_the_upgrade():
-    async def run(team):
-        merger = (await break_main(team)).merger
-        assert merger.is_following_blocked
-        assert [each.code for each in merger.list_unrecorded_warnings()] == [ProblemCode.COMMITS_LEFT_OUT]
-        team.push("main", {"state": "mended\n"})
-        await team.until(lambda: not merger.list_unrecorded_warnings())
-        assert not merger.is_following_blocked
-        team.push("main", {"state": "broken\n"})
-        await team.until(merger.list_unrecorded_warnings)
-        team.upgrade()
-        await team.clock.sleep(600)
-        await team.work("parser")
-        await team.until(
-            lambda: team.warnings() == [ProblemCode.COMMITS_LEFT_OUT] and not merger.list_unrecorded_warnings()
-        )
-
-    on_virtual_time(run, chart=5)

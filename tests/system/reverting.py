@@ -4,9 +4,9 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.revert.reverter import TaskReverter
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.local_cluster.home import ClusterMembershipFile, find_repository_home
@@ -30,7 +30,7 @@ async def story(tmp_path, monkeypatch):
     async with listening(node) as url, AsyncExitStack() as stack:
         keys = {signer: Key.load(key_file(tmp_path, name)) for signer, name in SIGNERS.items()}
         clients = {signer: await stack.enter_async_context(Client([url], key=key)) for signer, key in keys.items()}
-        made.board = lambda signer="op": MergerBoardWithMemoryFallback(clients[signer], "default", made.clock)
+        made.board = lambda signer="op": PolicyAdoptingBoard(clients[signer], "default")
         (await find_repository_home(made.atlas.path)).store_cluster_membership(
             ClusterMembershipFile((url,), "default"), keys["op"]
         )

@@ -23,10 +23,10 @@ from chaos.simulation.agents.world import PROJECT, Guarantee, TaskProfile, TaskT
 from chaos.simulation.checks import Violation
 from chaos.simulation.plan import Plan, Step
 from chaos.simulation.run import Result
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.merger import Merger
 from cluster.agents.policy.scheduling import scheduler
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from swoosh.state import Delivery, ForgeKind
 
 QUIET_SECONDS = 130.0
@@ -59,7 +59,7 @@ class HelperProcess(MergerProcess):
     terminal: HelperTerminal
 
     async def _run_main(self) -> None:
-        board = MergerBoardWithMemoryFallback(self._create_client(self.terminal.name), PROJECT, self.clock)
+        board = PolicyAdoptingBoard(self._create_client(self.terminal.name), PROJECT)
         say = self._world.log_event
         forge = FakeForge(self.terminal.forge_state, self._simulate_git_call)
         await Merger(board, self._repository, self.clock, partial(say, self.terminal.name), forge=forge).run()

@@ -13,9 +13,9 @@ from chaos.simulation.agents.merge_repository import FakeMergeRepository
 from chaos.simulation.agents.processes import Process, Terminal
 from chaos.simulation.agents.world import PROJECT, CheckRun
 from cluster.agents.checks.result import CheckResult, CheckStatus
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.interfaces import RemoteUnavailable
 from cluster.agents.merger import Merger
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from swoosh.hashing import digest
 from swoosh.state import TaskRules
 
@@ -50,7 +50,7 @@ class MergerProcess(Process):
         """If this is true, the next call to git takes effect, and then fails."""
 
     async def _run_main(self) -> None:
-        board = MergerBoardWithMemoryFallback(self._create_client(self.terminal.name), PROJECT, self.clock)
+        board = PolicyAdoptingBoard(self._create_client(self.terminal.name), PROJECT)
         await Merger(board, self._repository, self.clock, partial(self._world.log_event, self.terminal.name)).run()
 
     def _release_resources(self) -> None:

@@ -64,13 +64,13 @@ from chaos.simulation.plan import HttpFaultRates, Plan, Step
 from chaos.simulation.process import create_process_task
 from chaos.simulation.run import ELECTION_SECONDS, Result, Simulation
 from cluster.agents.agent_keys import AGENT_ROLES
-from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.policy.reports.news import describe_board_changes
 from cluster.agents.policy.scheduling import scheduler
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool
 from cluster.agents.policy.status import task_wording
 from cluster.agents.policy.submissions.unpushed import is_push_due
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.workers.pusher import SubmissionPusher
 from cluster.identities import build_identity_registration
 from cluster.shhh.policy import BUILT_IN
@@ -248,7 +248,7 @@ class AgentSimulation(Simulation):
         clock = self._context.clock
         await self._register_keys([name], AGENT_ROLES)
         repository = ScanningRepository(self._world, clone, partial(clock.sleep, 0.1))
-        board = CompatibleBoard(self._nodes.create_client(name, derive_key(name)), PROJECT)
+        board = PolicyAdoptingBoard(self._nodes.create_client(name, derive_key(name)), PROJECT)
         _ = self._loop.create_task(
             SubmissionPusher(board, repository, clock, partial(self._world.log_event, name)).run()
         )

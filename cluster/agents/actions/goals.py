@@ -14,7 +14,6 @@ from cluster.agents.actions.base import (
 from cluster.agents.policy.plans import proposals
 from cluster.agents.policy.plans.goals import NewGoal, get_pending_proposal, may_accept_plan_unseen
 from cluster.agents.policy.views.goal import ProposedTaskDraft
-from cluster.common.refusals import is_refused_by_old_statechart
 from swoosh import limits
 from swoosh.client import Board, Outcome
 from swoosh.regions.board.verdicts import APPROVE
@@ -108,9 +107,9 @@ async def _propose_new_goal(sender: ActionSender, goal: NewGoal) -> ActionResult
 
 
 async def propose_goal(board: Board, goal: NewGoal, *, idem_key: str | None = None) -> Outcome:
-    """Add a goal to the board. For a council it is a brief, if the cluster's statechart knows those."""
+    """Add a goal to the board. For a council it is a brief."""
     if (await board.excerpt()).board.council:
-        outcome = await board.add_brief(
+        return await board.add_brief(
             goal.id,
             goal.title,
             goal.text,
@@ -118,6 +117,4 @@ async def propose_goal(board: Board, goal: NewGoal, *, idem_key: str | None = No
             auto_accept=goal.auto_accept,
             idem_key=idem_key,
         )
-        if not is_refused_by_old_statechart(outcome):
-            return outcome
     return await board.add([goal.to_task_inputs()], idem_key=idem_key)

@@ -229,5 +229,4 @@ class DropTaskAction(BoardAction, frozen=True):
 
 
 def _omit_none_fields(**members: object) -> dict[str, object]:
-    """Return the fields that are not None, because an older statechart refuses fields that it does not know."""
     return {name: value for name, value in members.items() if value is not None}

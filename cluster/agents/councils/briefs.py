@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from itertools import count, takewhile
 
-from cluster.agents.compatibility.plans import add_to_brief_with_fallback
 from cluster.agents.councils.policy.briefs import choose_unused_brief_id
 from cluster.agents.forges.policy.items import BRIEF_TITLE_KEYWORD
 from cluster.agents.forges.policy.trust import TextTrust, decide_agent_text
@@ -17,7 +16,6 @@ from cluster.agents.policy.plans.model import Plan
 from cluster.agents.policy.plans.sync import decide_add_only_sync
 from cluster.agents.policy.plans.sync_steps import PlanSyncStep, TaskInputs, build_sync_steps
 from cluster.agents.policy.tasks.source_issue import derive_issue_brief_id, is_named_after_issue
-from cluster.common.refusals import explain_unaccepted_step, is_refused_by_old_statechart
 from cluster.common.text import format_as_quotation
 from swoosh import limits
 from swoosh.briefs import get_newest_text
@@ -142,10 +140,8 @@ async def add_new_brief(
     outcome = await board.add_brief(
         name, whole.title, whole.text, source=source, checklist=is_checklist, outside=outside
     )
-    if is_checklist and (isinstance(outcome, Accepted) or is_refused_by_old_statechart(outcome)):
+    if is_checklist and isinstance(outcome, Accepted):
         return await add_listed_tasks(board, text, tasks, outside=outside, brief=name)
-    if is_refused_by_old_statechart(outcome):
-        outcome = await board.add([whole.to_task_inputs() | {"outside": outside}])
     return None if isinstance(outcome, Accepted) else outcome
 
 
@@ -158,7 +154,7 @@ async def add_issue_brief(
     An outsider's checklist becomes a plan that waits for its acceptance.
 
     Raises:
-        ValueError: the text cannot be a brief, or the cluster cannot take it. The message is for the issue's author.
+        ValueError: the text cannot be a brief. The message is for the issue's author.
     """
     name = _choose_issue_brief_id(source, tasks)
     listed = _list_issue_items(text, board.project, source)
@@ -178,7 +174,7 @@ async def add_issue_brief(
     )
     if isinstance(outcome, Accepted):
         return await complete_checklist(board, name, (await board.read()).tasks)
-    return _raise_if_statechart_too_old(outcome)
+    return outcome
 
 
 def _list_issue_items(text: str, project: str, source: str, *, is_issue: bool = True) -> list[TaskInputs]:
@@ -198,12 +194,6 @@ def _choose_issue_brief_id(source: str, tasks: Mapping[str, BoardTask]) -> str:
     return derive_issue_brief_id(number, len(earlier) + 1)
 
 
-def _raise_if_statechart_too_old(failure: Refused | Unknown) -> Refused | Unknown:
-    if is_refused_by_old_statechart(failure):
-        raise ValueError(explain_unaccepted_step(failure))
-    return failure
-
-
 async def complete_checklist(board: Board, name: str, tasks: Mapping[str, BoardTask]) -> Refused | Unknown | None:
     """Add the items of the brief ``name`` that ``tasks`` lack, if it is a checklist. Raise as ``add_issue_brief``."""
     if not (goal := tasks[name]).is_checklist_brief:
@@ -215,7 +205,7 @@ async def complete_checklist(board: Board, name: str, tasks: Mapping[str, BoardT
     for step in build_sync_steps(_list_issue_items(text, board.project, goal.source, is_issue=is_issue)):
         missing = [each for each in step.tasks if each["id"] not in tasks]
         if missing and not isinstance(outcome := await board.add_to_brief(name, missing), Accepted):
-            return _raise_if_statechart_too_old(outcome)
+            return outcome
     return None
 
 
@@ -225,7 +215,7 @@ async def add_listed_tasks(
     """Add the items of a project's own ``brief`` that ``tasks`` lack. Return the step that has failed, if any."""
     for step in build_checklist_steps(text, board.project, outside=outside):
         missing = [each for each in step.tasks if each["id"] not in tasks]
-        if missing and not isinstance(outcome := await add_to_brief_with_fallback(board, brief, missing), Accepted):
+        if missing and not isinstance(outcome := await board.add_to_brief(brief, missing), Accepted):
             return outcome
     return None
 

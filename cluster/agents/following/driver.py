@@ -16,7 +16,7 @@ from cluster.agents.following.policy.decision import BranchComparison
 from cluster.agents.following.policy.work import TargetChange
 from cluster.agents.following.rebuild import RebuiltTarget, write_rebuilt_target_commits
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository, TrialMerge
-from cluster.agents.merging.log import MergerLog, QueueSnapshot, StepRecordingOutcome
+from cluster.agents.merging.log import MergerLog, QueueSnapshot
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import MergerPassOutcome
@@ -291,17 +291,10 @@ class UserBranchFollower:
         await repository.protect_target_commit_from_pruning(new.tip)
         if repository.is_remote:  # push the commit, so that any merger can finish the move
             await repository.move_branch_if_unchanged(format_rebuilt_branch_name(new.tip), new.tip, "")
-        match await self._log.record_rebuild(snapshot, target, new.tip, comparison.removed, new.foreign):
-            case StepRecordingOutcome.YES:
-                await self._report_rebuild(snapshot, target, comparison, rebased)
-            case StepRecordingOutcome.OVERTAKEN if repository.is_remote:
-                await repository.move_branch_if_unchanged(format_rebuilt_branch_name(new.tip), "", new.tip)
-            case StepRecordingOutcome.UNSUPPORTED if rebased or comparison.located or comparison.settled:
-                raise _CannotFollowUserBranch(texts.build_upgrade_needed_warning(target))
-            case StepRecordingOutcome.UNSUPPORTED:
-                await self._keeper.move_target_branch(snapshot, target, new.tip)
-            case StepRecordingOutcome.OVERTAKEN:
-                pass
+        if await self._log.record_rebuild(snapshot, target, new.tip, comparison.removed, new.foreign):
+            await self._report_rebuild(snapshot, target, comparison, rebased)
+        elif repository.is_remote:
+            await repository.move_branch_if_unchanged(format_rebuilt_branch_name(new.tip), "", new.tip)
 
     async def _report_rebuild(
         self,

@@ -27,7 +27,7 @@ from swoosh.client import Accepted, Board, ClientError
 from swoosh.state import RepositoryIdentity
 
 RECORD_RETRY_SECONDS = 300.0
-"""A hold, an old statechart or a missing role refuses the record. It is sent again after this time."""
+"""A hold or a missing role refuses the record. It is sent again after this time."""
 _SEARCHED_NAMES_MAX = 16
 _ID_SETTING = "swoosh.repository"
 """This git setting has the id and the path of the remote's repository, for the time before the board can be read."""

@@ -20,7 +20,7 @@ _EXPLAIN_BAN: ContextVar[Callable[[], Awaitable[str | None]]] = ContextVar("expl
 def guard_pushes(board: Board | None) -> Iterator[None]:
     """Let each push in the block read ``board`` first. If there is no board to ask, nothing is pushed.
 
-    A ``CompatibleBoard`` takes up the cluster's newest policy with that read, so the scan of the push uses it.
+    A ``PolicyAdoptingBoard`` takes up the cluster's newest policy with that read, so the scan of the push uses it.
     """
 
     async def explain_ban() -> str | None:

@@ -57,7 +57,7 @@ The remaining writes are left to the next pass, so that they do not delay the ha
 RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 10.0, 1_800.0
 """How long an issue is left alone after the forge has failed with it. The time doubles with each failure."""
 REFUSED_BRIEF_SECONDS = 600.0
-"""A refused brief is proposed again after this time, since the board may have room by then, or a newer statechart."""
+"""A refused brief is proposed again after this time, since the board may have room by then."""
 _IGNORED_TRANSITIONS = (*(each for each in PROGRESS_ONLY_TRANSITIONS if each != "TASK_CLAIMED"), "TASK_STEERED")
 """Lists the transitions after which the forge need not be polled sooner.
 
@@ -410,7 +410,7 @@ class IssueSync:
             self._news_at = self._clock.monotonic()
             if issue.view and view.text_hash != issue.view.text_hash:
                 issue.edited_at = self._news_at
-            if self._gather_facts(issue, board).is_brief:  # the board may have room by now, or a newer statechart
+            if self._gather_facts(issue, board).is_brief:  # the board may have room by now
                 issue.refusals = []
         issue.view = view
         issue.is_outdated = False

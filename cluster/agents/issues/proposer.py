@@ -21,7 +21,7 @@ from cluster.agents.issues.policy.steps import (
     SteerTask,
 )
 from cluster.agents.policy.plans.goals import NewGoal
-from cluster.common.refusals import explain_unaccepted_step, is_refused_by_hold, is_refused_by_old_statechart
+from cluster.common.refusals import explain_unaccepted_step, is_refused_by_hold
 from cluster.common.text import to_short_line
 from swoosh.client import Board, Invalid, Outcome, Refused, Unavailable, Unknown
 from swoosh.outcome import Code
@@ -54,7 +54,7 @@ async def propose_issue_step(board: Board, forge: ForgeKind, facts: IssueFacts, 
         return None
     if outcome.findings:
         return f"it seems to contain a secret ({', '.join(sorted({each['rule'] for each in outcome.findings}))})"
-    if facts.is_brief and (is_refused_by_old_statechart(outcome) or outcome.code == Code.NOT_AUTHORISED):
+    if facts.is_brief and outcome.code == Code.NOT_AUTHORISED:
         return explain_unaccepted_step(outcome)
     if outcome.code not in _STEP_SPECIFIC_REFUSAL_CODES:
         kind = StepHeld if is_refused_by_hold(outcome) else Unavailable

@@ -26,7 +26,6 @@ from cluster.agents.local.plan_checkout import GitPlanFiles, PlanSnapshot
 from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.plans.reading import derive_plan_name
 from cluster.agents.policy.plans.goals import NewGoal, contains_secret, describe_goal_status
-from cluster.common.refusals import is_refused_by_old_statechart
 from cluster.common.text import get_secret_scanner
 from cluster.git.command import GitError
 from cluster.local_cluster.files import get_synced_brief_path
@@ -202,8 +201,7 @@ class BriefSync:
             await self._revise(board, seen, current, goal)
         elif reading.has_more_than_tasks(text) and goal.id not in seen.tasks:
             outcome = await board.add_brief(goal.id, goal.title, goal.text, file=self.name, checklist=True)
-            if not is_refused_by_old_statechart(outcome):
-                require_step_accepted(outcome)
+            require_step_accepted(outcome)
 
 
 def _read_text(snapshot: PlanSnapshot) -> str:

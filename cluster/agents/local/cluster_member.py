@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from cluster.agents.active_statechart import require_supported_statechart
 from cluster.agents.councils.policy.seats import NoSeatAvailable, decide_seat_action
 from cluster.agents.forges.tracking import follow_recorded_address
 from cluster.agents.git.branches import SharedBranches
@@ -80,6 +81,7 @@ class ClusterCouncilMember:
         """
         async with Client(self.access.endpoints, key=self.access.key, token=self.access.token) as client:
             name = await _read_own_agent_name(client)
+            await require_supported_statechart(client)
             self.say(f"{name} waits for a council that has {f'the role {self.role}' if self.role else 'a role'} free.")
             try:
                 await run_until_first_ends(self._watch_project_events(client), self._join_councils(client, name))

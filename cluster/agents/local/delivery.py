@@ -14,8 +14,6 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from cluster.agents.checks.running import store_check_timeout
-from cluster.agents.compatibility.board import CompatibleBoard
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.forges.discovery import find_forge_remote
 from cluster.agents.forges.interface import Forge
 from cluster.agents.forges.policy.polling import compute_poll_interval_seconds
@@ -25,6 +23,7 @@ from cluster.agents.local.forge_use import ForgeConnector, is_set_by_forge_optio
 from cluster.agents.local.sharing import start_sharing_branches_on_remote
 from cluster.agents.merging.interfaces import CheckFinder, MergeRepository
 from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.common.text import format_name_list
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists
@@ -48,7 +47,7 @@ class AcceptedWorkDeliverer:
         say: Callable[[str], None],
         check_seconds: float = CHECK_SECONDS,
     ) -> None:
-        self._board = MergerBoardWithMemoryFallback(board.client, board.project, clock)
+        self._board = PolicyAdoptingBoard(board.client, board.project)
         self._repository = repository
         self._use = use
         self._clock = clock
@@ -65,9 +64,7 @@ class AcceptedWorkDeliverer:
         return self._drivers is not None and self._drivers.merger.is_following_blocked
 
     def list_user_notices(self) -> Iterator[Problem]:
-        """Yield the merger's warnings that the cluster cannot record, and the reasons why issues are not being
-        synced.
-        """
+        """Yield the reasons why issues are not being synced."""
         if self._drivers:
             yield from self._drivers.list_notices()
         home = self._use.home
@@ -163,8 +160,7 @@ async def apply_delivery_options(board: Board, use: ForgeConnector, say: Callabl
             option = "--forge"
         else:
             option = "--stack"
-        steps = board if use.options.stacks else CompatibleBoard(board.client, board.project)  # a default may give way
-        project.raise_unless_options_stored(option, await steps.set_delivery(rule))
+        project.raise_unless_options_stored(option, await board.set_delivery(rule))
         rule = (await board.read()).rules.delivery or None
         if rule is None:
             say(_format_forge_disabled_message(before))

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.forges.discovery import TASK_ISSUE_LABEL
 from cluster.agents.forges.interface import Forge
 from cluster.agents.issues.driver import IssueSync
 from cluster.agents.merger import Merger
 from cluster.agents.merging.interfaces import CheckFinder, MergeRepository
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import run_until_first_ends
 from swoosh.problems import Problem
@@ -27,7 +27,7 @@ class ProjectDrivers:
 
     def __init__(
         self,
-        board: MergerBoardWithMemoryFallback,
+        board: PolicyAdoptingBoard,
         repository: MergeRepository,
         clock: Clock,
         say: Callable[[str], None],
@@ -75,6 +75,5 @@ class ProjectDrivers:
 
     def list_notices(self) -> Iterator[Problem]:
         """Yield the drivers' problems that they have not recorded on the board."""
-        yield from self.merger.list_unrecorded_warnings()
         if self._issues:
             yield from self._issues.list_notices()

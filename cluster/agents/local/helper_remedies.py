@@ -13,7 +13,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from swoosh.problems import Remedy
-from swoosh.state import TaskRules
 from swoosh.wait_reasons import format_propose_command
 
 STARTED_BY_VARIABLE = "SWOOSH_HELPER_STARTED_BY"
@@ -52,10 +51,9 @@ def choose_restart_remedy(arguments: Sequence[str]) -> Remedy:
             return Remedy(advice, f"cd {shlex.quote(str(Path.cwd()))} && {shlex.join(words)}")
 
 
-def build_base_branch_remedy(project: str, rules: TaskRules, default_branch: str) -> Remedy:
-    """Say how a project leaves a base branch that is gone. Older statecharts would reset a rule that is left out."""
-    kept = {"target": rules.target, "check": rules.check, "approvals": rules.approvals, "tries": rules.tries}
+def build_base_branch_remedy(project: str, default_branch: str) -> Remedy:
+    """Say how a project leaves a base branch that is gone."""
     return Remedy(
         f"Push that branch, or use an operator's key to make {default_branch} the base.",
-        format_propose_command("TASKS_CONFIGURED", project, {"base": default_branch, **kept}),
+        format_propose_command("TASKS_CONFIGURED", project, {"base": default_branch}),
     )

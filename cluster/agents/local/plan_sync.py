@@ -27,7 +27,7 @@ from cluster.agents.policy.plans.sync import (
     format_plan_notice,
 )
 from cluster.agents.policy.plans.validation import validate_plans
-from cluster.common.refusals import explain_unaccepted_step, is_refused_by_old_statechart
+from cluster.common.refusals import explain_unaccepted_step
 from cluster.git.errors import RepositoryError
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.together import run_until_first_ends
@@ -99,7 +99,6 @@ class PlanSync:
     _waiting: dict[str, BoardTask] = field(default_factory=dict)
     """Holds the tasks that still await a change from the plan. Each is stored as it was at the last sync."""
     _outdated: Sequence[str] = ()
-    _is_chart_too_old: bool = False
 
     @classmethod
     async def read(cls, checkout: PlanFiles, paths: Sequence[Path], base: str | None, clock: Clock) -> PlanSync:
@@ -189,7 +188,7 @@ class PlanSync:
                 except Exception as error:  # the agents matter more
                     self._report_and_retry_later(say, explain(error))
 
-        if self.paths and not self._is_chart_too_old:
+        if self.paths:
             await run_until_first_ends(listen(), keep_looking())
         await asyncio.Event().wait()
 
@@ -308,9 +307,6 @@ class PlanSync:
                         await self._stop_outdated_task(board, name)
                 elif (failure := await apply_sync_steps(board, sync.steps)) is None:
                     break
-                elif is_refused_by_old_statechart(failure):
-                    await self._fall_back_to_adding_items(board, say)
-                    return
                 elif (failures := failures + 1) == _SYNC_TRIES_MAX:
                     raise ValueError(explain_unaccepted_step(failure))
         finally:
@@ -347,15 +343,6 @@ class PlanSync:
         """
         old = self._waiting.get(name) if name in self._outdated else None
         return old is not None and task.state == TaskState.CLAIMED and task.claims > old.claims
-
-    async def _fall_back_to_adding_items(self, board: Board, say: Callable[[str], None]) -> None:
-        self._is_chart_too_old = True
-        sync = await add_missing_plan_items(board, self._reading.plans)
-        too_old = (
-            "The plan's new items are added, but the board does not follow its changes: this cluster's statechart is "
-            "too old for that. An admin changes that by upgrading all nodes and then running `swoosh upgrade activate`."
-        )
-        self._report_new_notices(say, [], [*sync.remarks, too_old])
 
     def _report_new_notices(
         self, say: Callable[[str], None], notices: Sequence[Problem], remarks: Iterable[str] = ()

@@ -10,10 +10,9 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass
-from functools import partial
 from typing import Protocol
 
-from cluster.agents.compatibility.leases import LeaseRenewer
+from cluster.agents.leases import try_renew_lease
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from cluster.common.refusals import explain_unaccepted_step
 from cluster.common.text import sanitize_text_beginning, to_one_line
@@ -105,7 +104,8 @@ class RunnerLease:
         self.active = asyncio.Event()
         self.standing_by = asyncio.Event()
         self._reported: RunnerStatus | None = None
-        self._renewer = LeaseRenewer(board, LeaseHolder.RUNNER, clock)
+        self._has_lease = False
+        """Whether the last report was accepted. Only then may a heartbeat replace the next one."""
         self._renew_at = 0.0
         self._had_active_heartbeats = False
         self._clock_offset_ms = 0
@@ -165,7 +165,7 @@ class RunnerLease:
         """Send a heartbeat if one is due. Return False if the lease needs a report instead."""
         if self._clock.monotonic() < self._renew_at:
             return True
-        is_renewed = await self._renewer.try_heartbeat(LEASE_SECONDS)
+        is_renewed = self._has_lease and await try_renew_lease(self._board, LeaseHolder.RUNNER, LEASE_SECONDS)
         if is_renewed:
             self._renew_at = self._clock.monotonic() + RENEW_SECONDS
         return is_renewed
@@ -173,12 +173,14 @@ class RunnerLease:
     async def _report(self, status: RunnerStatus) -> Runners:
         """Acquire the lease with a transition, and return the cluster's decision."""
         self._renew_at = 0.0
-        outcome = await self._renewer.acquire(partial(status.report, self._board, LEASE_SECONDS))
+        self._has_lease = False
+        outcome = await status.report(self._board, LEASE_SECONDS, heartbeats=True)
         if isinstance(outcome, Refused) and outcome.code in _FINAL_REFUSALS:
             raise PermissionError(f"this runner may not serve the project: {explain_unaccepted_step(outcome)}")
         if not isinstance(outcome, Accepted):
             raise Unavailable(str(outcome))
         self._reported = status
+        self._has_lease = True
         self._renew_at = self._clock.monotonic() + RENEW_SECONDS
         reported_ms = self._clock.wall_us() // 1000
         runners = await self._read_runners()

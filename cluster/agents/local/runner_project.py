@@ -7,7 +7,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import unquote
 
-from cluster.common.refusals import explain_unaccepted_step, is_refused_by_old_statechart
+from cluster.agents.active_statechart import require_supported_statechart
+from cluster.common.refusals import explain_unaccepted_step
 from cluster.common.roles import ADMIN
 from cluster.identities import read_identities
 from cluster.network.repositories import normalize_repository_address
@@ -29,11 +30,11 @@ async def choose_project_for_repository(
 
     Raises:
         ValueError: runners cannot be invited, or the user must choose another project; the text says why.
+        StatechartTooOld: an admin must activate the statechart first.
     """
     if not holds((await read_identities(client)).get(client.principal), ADMIN, CLUSTER):
         raise ValueError(ONLY_ADMINS_INVITE)
-    if is_refused_by_old_statechart(trial := await client.propose("RUNNERS_ENABLED", dry_run=True)):
-        _require_accepted(trial)
+    await require_supported_statechart(client)
     taken = {row["project"] for row in rows}
     known = await _map_projects_to_addresses(client, rows)
     wanted = normalize_repository_address(repository)

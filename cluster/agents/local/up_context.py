@@ -6,7 +6,6 @@ import asyncio
 import traceback
 from dataclasses import dataclass, field
 
-from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.brief_sync import BriefSync
 from cluster.agents.local.forge_use import ForgeConnector
@@ -23,6 +22,7 @@ from cluster.agents.page.context import PageContext
 from cluster.agents.policy.startup.start import (
     StartupDecision,
 )
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.git.errors import RepositoryError
 from cluster.local_cluster.home import RepositoryHome
@@ -83,7 +83,7 @@ class UpContext:
 
     @property
     def board(self) -> Board:
-        return CompatibleBoard(self.client, self.home.read_membership().project, self._board_cache)
+        return PolicyAdoptingBoard(self.client, self.home.read_membership().project, self._board_cache)
 
     def build_trials(self, start: StartupDecision) -> TrialRuns:
         workspaces = WorkspaceFactory(self.home, self.clock, self.sandbox)

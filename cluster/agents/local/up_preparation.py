@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from cluster.agents.actions.goals import add_goal_if_missing
+from cluster.agents.active_statechart import require_supported_statechart
 from cluster.agents.local import project
 from cluster.agents.local.activation import activate_newest_statechart
 from cluster.agents.local.brief_sync import BriefSync
@@ -88,6 +89,7 @@ async def prepare_project(run: UpContext, base: str) -> PreparedRun:
 async def _prepare_cluster(run: UpContext) -> None:
     if run.nodes:
         await activate_newest_statechart(run.client, run.server, run.nodes.names)
+    await require_supported_statechart(run.client)
     await PROCESS_SCANNER.adopt_cluster_policy(run.client)
     if remote := run.forge.remote_to_share:  # only the running cluster knows what may be pushed
         run.forge.home = await start_sharing_branches_on_remote(run.home, run.board, run.log.say, remote)

@@ -18,6 +18,7 @@ from types import TracebackType
 from typing import Self
 
 from cluster.agents import names
+from cluster.agents.active_statechart import require_supported_statechart
 from cluster.agents.adapters.registry import can_agent_edit_outside_start_folder
 from cluster.agents.checks.running import read_check_timeout
 from cluster.agents.evidence.checker import GitEvidenceChecker
@@ -249,6 +250,7 @@ async def join_project(
                 agent, AgentConnection(client, member.project, clock, LEASE_SECONDS), repository, examiner, home.top
             )
             return
+        await require_supported_statechart(client)
         name = (
             names.reserve_agent_name(folder, word)
             if exactly

@@ -18,7 +18,6 @@ from typing import Any, Concatenate
 
 from cluster.agents.adapters.structured import replace_with_new_file
 from cluster.agents.checks.output_location import describe_output_location
-from cluster.agents.compatibility.plans import add_to_brief_with_fallback
 from cluster.agents.evidence.examiner import FailureCausedByWork
 from cluster.agents.interfaces import NO_CHANGE_SUBMISSION, GateRefusal, SavedWork, Submission, Workspace
 from cluster.agents.mcp.session import McpAgentSession
@@ -240,7 +239,7 @@ class McpTools:
         seen = await session.connection.read_board()
         own = os.environ.get("SWOOSH_TASK_ID") or next(reversed(session.held), None)
         if seen.council and own and own in seen.tasks:
-            _require_accepted(await add_to_brief_with_fallback(board, find_task_brief(own, seen.tasks), new))
+            _require_accepted(await board.add_to_brief(find_task_brief(own, seen.tasks), new))
         else:
             _require_accepted(await board.add(new))
         return f"{task} is on the board."

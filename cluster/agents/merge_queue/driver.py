@@ -59,15 +59,13 @@ class MergeQueueDriver:
         checked = {
             name: task
             for name, task in (snapshot.waiting | back_in_review).items()
-            if any(each.passed for each in task.checks or ()) or not self._log.records_checks_in_log
+            if any(each.passed for each in task.checks or ())
         }
         latest = await self._repository.history(target.tip, most=_SEARCHED_COMMITS_MAX) if checked else []
         merges: dict[str, tuple[str, int]] = {}
         for name, task in checked.items():
             if merge := find_verified_merge_commit(name, task, latest):
                 merges[name] = merge.commit, merge.check.number
-            elif not self._log.records_checks_in_log:  # the checks of other mergers are unknown
-                merges.update((name, (each.id, 0)) for each in latest if is_merge_of_submission(each, name, task))
         if not merges:
             return await self._check_unverified_merges(snapshot, target, latest)
         await self._repository.delete_merged_branches(list(merges), target.tip)

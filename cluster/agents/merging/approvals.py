@@ -7,14 +7,11 @@ It looks at the change that the branch really gets, whose paths a rename may hav
 from __future__ import annotations
 
 from cluster.agents.merging.interfaces import MergeRepository
-from cluster.agents.merging.log import MergerLog, StepRecordingOutcome
-from cluster.agents.merging.warnings import MergerWarnings
+from cluster.agents.merging.log import MergerLog
 from cluster.agents.policy.commits.model import CommitChange
 from cluster.agents.policy.submissions.new_requirements import ChangeContent, find_new_approval_requirements
 from cluster.common.text import get_secret_scanner
 from swoosh.approvals import Approvals
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import BoardTask, TaskRules
 
 _CACHED_CHANGES_MAX = 4_096
@@ -23,10 +20,9 @@ _CACHED_CHANGES_MAX = 4_096
 class ApprovalChecker:
     """Checks approvals for one merger. Its methods raise the errors of ``MergerLog`` and ``MergeRepository``."""
 
-    def __init__(self, repository: MergeRepository, log: MergerLog, warnings: MergerWarnings) -> None:
+    def __init__(self, repository: MergeRepository, log: MergerLog) -> None:
         self._repository = repository
         self._log = log
-        self._warnings = warnings
         self._contents: dict[tuple[CommitChange, str, bool], ChangeContent] = {}
         """By the change, the policy's hash, and whether any path is protected."""
 
@@ -35,20 +31,16 @@ class ApprovalChecker:
     ) -> bool:
         """Send an accepted task back to its review unless its ``change`` may be merged. Return whether it went back."""
         requirements = find_new_approval_requirements(task, await self._read_content(change, rules), rules, approvals)
-        reasons = requirements or approvals.explain_missing_approval(task, rules)
-        if reasons and await self._log.require_approval(name, task, requirements) is StepRecordingOutcome.UNSUPPORTED:
-            await self._log.reopen_task_for_approval(name, task, reasons)
-        return bool(reasons)
+        is_unapproved = bool(requirements or approvals.explain_missing_approval(task, rules))
+        if is_unapproved:
+            await self._log.require_approval(name, task, requirements)
+        return is_unapproved
 
     async def flag_if_unapproved(
         self, name: str, task: BoardTask, change: CommitChange, rules: TaskRules, approvals: Approvals
     ) -> None:
         """Call this before recording a merge that git has already made, so that the record says what it has lacked."""
-        requirements = find_new_approval_requirements(task, await self._read_content(change, rules), rules, approvals)
-        reasons = requirements or approvals.explain_missing_approval(task, rules)
-        if reasons and await self._log.require_approval(name, task, requirements) is StepRecordingOutcome.UNSUPPORTED:
-            text = f"{name} was merged without the approval that it needs: {'; '.join(reasons)}"
-            self._warnings.raise_warning_for_event(Problem(ProblemCode.MERGED_UNAPPROVED, text, task=name))
+        await self.return_to_review_if_unapproved(name, task, change, rules, approvals)
 
     async def _read_content(self, change: CommitChange, rules: TaskRules) -> ChangeContent:
         repository = self._repository

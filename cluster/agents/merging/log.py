@@ -4,20 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
-from enum import Enum, auto
 from functools import partial
 from itertools import chain
 from typing import Protocol
 
 from msgspec.structs import replace
 
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.policy.merging.check_results import RecordedCheckResults
 from cluster.agents.policy.merging.problems import format_full_warning
 from cluster.agents.policy.merging.target import TargetBranchState
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.steps import is_refused_by_guard, propose_with_text_or_placeholder
-from cluster.common.refusals import is_refused_by_old_statechart
 from cluster.common.text import sanitize_last_lines, sanitize_text_beginning, to_short_line
 from cluster.identities import read_approvals
 from swoosh import limits
@@ -58,17 +56,6 @@ class _ReopeningStep(Protocol):
 
 class MergerStepNotRecorded(Exception):
     """The cluster has not accepted a merger's step. The merger retries later."""
-
-
-class StepRecordingOutcome(Enum):
-    """Says what happened to a merger's step that older statecharts lack.
-
-    The step was recorded, another step came first, or the cluster does not support it.
-    """
-
-    YES = auto()
-    OVERTAKEN = auto()
-    UNSUPPORTED = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +108,7 @@ class MergerLog:
     ``MergerStepNotRecorded``.
     """
 
-    def __init__(self, board: MergerBoardWithMemoryFallback, notes: MergerReporter, machine: str) -> None:
+    def __init__(self, board: PolicyAdoptingBoard, notes: MergerReporter, machine: str) -> None:
         self._board = board
         self._notes = notes
         self._machine = machine
@@ -130,13 +117,6 @@ class MergerLog:
         self._latest: QueueSnapshot | None = None
         self._recorded_delays: dict[tuple[str, str, bool], str] = {}
         """The last reason for a delay that this merger has recorded, by task, commit and whether it is at the forge."""
-
-    @property
-    def records_checks_in_log(self) -> bool:
-        """Return whether the cluster's log records checks, so that this merger also sees the checks of other
-        mergers.
-        """
-        return self._board.records_checks_in_log
 
     async def read(self) -> QueueSnapshot:
         """Read the board. If a finished check could not be recorded earlier, record it first."""
@@ -226,16 +206,11 @@ class MergerLog:
     # --- the user's branch --------------------------------------------------------------------------------------------
 
     async def record_base_commit(self, snapshot: QueueSnapshot, branch: str, commit: str) -> bool:
-        """Record ``commit`` as the newest commit of the user's ``branch``. Return whether the board may have changed.
-
-        The result is False if the log already has that commit, or if the cluster's statechart is too old to store it.
-        """
+        """Record ``commit`` as the newest commit of the user's ``branch``. Return False if the log already has it."""
         if (snapshot.following_state.branch, snapshot.following_state.commit) == (branch, commit):
             return False
-        return (
-            _to_record_outcome(await self._board.follow_base(snapshot.queue, branch, commit))
-            is not StepRecordingOutcome.UNSUPPORTED
-        )
+        _raise_unless_recorded(await self._board.follow_base(snapshot.queue, branch, commit))
+        return True
 
     async def record_work_locations(
         self, snapshot: QueueSnapshot, *, taken: Sequence[WorkLocation] = (), carried: Sequence[WorkLocation] = ()
@@ -243,19 +218,17 @@ class MergerLog:
         """Record which commits now contain the work of tasks. Return whether the board may have changed.
 
         ``taken`` lists work that the user has copied into their branch. ``carried`` lists work that a rebuild has
-        carried over. The result is False if there is nothing to record, or if the cluster's statechart is too old to
-        store the locations.
+        carried over. The result is False if there is nothing to record.
         """
         queue = snapshot.queue
         following = snapshot.following_state
         size = limits.LOCATIONS_MAX
         for start in range(0, max(len(taken), len(carried)), size):
             part = slice(start, start + size)
-            recorded = _to_record_outcome(
-                await self._board.locate_work(queue, taken=taken[part], carried=carried[part])
-            )
-            if recorded is not StepRecordingOutcome.YES:
-                return recorded is StepRecordingOutcome.OVERTAKEN
+            outcome = await self._board.locate_work(queue, taken=taken[part], carried=carried[part])
+            _raise_unless_recorded(outcome)
+            if not isinstance(outcome, Accepted):
+                return True
             following = replace(following, version=following.version + 1)
             queue = replace(queue, following=following)
         return bool(taken or carried)
@@ -267,8 +240,11 @@ class MergerLog:
         commit: str,
         removed: Sequence[str],
         foreign: Sequence[str],
-    ) -> StepRecordingOutcome:
-        """Record that the target branch was rebuilt, so that ``commit`` replaces the ``old`` state of the branch."""
+    ) -> bool:
+        """Record that the target branch was rebuilt, so that ``commit`` replaces the ``old`` state of the branch.
+
+        Return False if another step came first.
+        """
         limit = limits.TARGET_COMMITS_KEPT
         replaced = list(dict.fromkeys([snapshot.queue.commit, old.tip]))
         outcome = await self._board.target_rebuilt(
@@ -279,7 +255,8 @@ class MergerLog:
             removed=removed[:limit],
             foreign=foreign[-limit:],
         )
-        return _to_record_outcome(outcome)
+        _raise_unless_recorded(outcome)
+        return isinstance(outcome, Accepted)
 
     # --- tasks --------------------------------------------------------------------------------------------------------
 
@@ -287,18 +264,9 @@ class MergerLog:
         """Record that a task is merged in ``commit``. ``check`` is the number of the check that the task has passed."""
         _raise_unless_recorded(await self._board.merged(name, task.commit, commit, check=check))
 
-    async def require_approval(self, name: str, task: BoardTask, requirements: Sequence[str]) -> StepRecordingOutcome:
+    async def require_approval(self, name: str, task: BoardTask, requirements: Sequence[str]) -> None:
         """Make a submission wait for an approval again. With ``holds``, only a person can give that."""
-        return _to_record_outcome(await self._board.hold_submission(name, task.commit, requirements))
-
-    async def reopen_task_for_approval(self, name: str, task: BoardTask, reasons: Sequence[str]) -> None:
-        """Have work submitted again, which is the only way to another approval before statechart 10.
-
-        Only a repetition counts as a failed attempt, so this ends if the agent's machine sees no need for a person.
-        """
-        again = "submit the work again, since it needs another approval: "
-        step = partial(self._board.reopen, failed=any(each.startswith(again) for each in task.reasons))
-        await self._propose_task_reopening(name, task, again + "; ".join(reasons), step)
+        _raise_unless_recorded(await self._board.hold_submission(name, task.commit, requirements))
 
     async def reopen_task_as_failed(self, name: str, task: BoardTask, reason: str, fails_with: str = "") -> None:
         """Reopen a task because its submission has failed. This counts as a failed attempt."""
@@ -357,13 +325,6 @@ def _format_delay(reason: Problem | None) -> str:
     return (
         sanitize_last_lines(format_full_warning(reason), limits.TEXT_CHARS_MAX, limits.TEXT_CHARS_MAX) if reason else ""
     )
-
-
-def _to_record_outcome(outcome: Outcome) -> StepRecordingOutcome:
-    if is_refused_by_old_statechart(outcome):
-        return StepRecordingOutcome.UNSUPPORTED
-    _raise_unless_recorded(outcome)
-    return StepRecordingOutcome.YES if isinstance(outcome, Accepted) else StepRecordingOutcome.OVERTAKEN
 
 
 def _raise_unless_recorded(outcome: Outcome) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from cluster.agents.compatibility.plans import add_tasks_with_fallback
 from cluster.agents.policy.plans.model import Plan
 from cluster.agents.policy.plans.sync import PlanSyncDecision, SyncChangeKind, decide_add_only_sync
 from cluster.agents.policy.plans.sync_steps import PlanSyncStep, SyncStepKind
@@ -29,7 +28,7 @@ async def add_missing_plan_items(board: Board, plans: Sequence[Plan]) -> PlanSyn
     """
     known = (await board.read()).tasks
     sync = decide_add_only_sync(plans, known)
-    if failure := await add_tasks_with_fallback(board, sync):
+    if failure := await apply_sync_steps(board, sync.steps):
         added = len((await board.read()).tasks.keys() & sync.changes[SyncChangeKind.ADDED])
         rest = f". {added:,} tasks were added; the same command adds the others" if added else ""
         raise ValueError(explain_unaccepted_step(failure) + rest)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.forges.interface import Forge
 from cluster.agents.merge_queue.batches import BatchTester
 from cluster.agents.merging.approvals import ApprovalChecker
@@ -15,6 +14,7 @@ from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.policy.merging.target import TargetBranchState
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.pull_requests.approvals import PullApprovalChecker
 from cluster.agents.pull_requests.base_branch import BaseBranchTracker
 from cluster.agents.pull_requests.deliveries import PullRequestPublisher
@@ -57,7 +57,7 @@ class PullRequestDriver:
 
     def __init__(
         self,
-        board: MergerBoardWithMemoryFallback,
+        board: PolicyAdoptingBoard,
         forge: Forge,
         repository: MergeRepository,
         base_branch: BaseBranchTracker,

@@ -12,7 +12,6 @@ from contextlib import suppress
 from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.merging.interfaces import MergeConflict, MergeRepository
-from cluster.agents.merging.log import StepRecordingOutcome
 from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.commits.change_trailer import SubmissionReference
@@ -73,19 +72,12 @@ class MergedPullReporter:
         found = await self._determine_merge_completeness(name, task, pull, base, merged if is_shown else None)
         if found is MergeCompleteness.MISSING:
             reason = delivery.explain_missing_change(pull, base.branch, has_merge=is_shown)
-            if (
-                await self._log.record_merge_without_change(name, pull.number, reason)
-                is not StepRecordingOutcome.UNSUPPORTED
-            ):
-                return
-            self._warnings.raise_warning_for_event(
-                Problem(ProblemCode.CHANGE_MISSING, f"{name}: {reason}", task=name, commit=merged)
-            )
-        else:
-            await self.delete_merged_task_branches(name, [pull.head, record.commit])
+            await self._log.record_merge_without_change(name, pull.number, reason)
+            return
+        await self.delete_merged_task_branches(name, [pull.head, record.commit])
         if found is MergeCompleteness.ALTERED and not record.altered:
             await self._log.record_delivery(name, pull.number, pull.url, RecordDelivery(record.commit, altered=True))
-        if not is_shown and found is not MergeCompleteness.MISSING:  # the change has come another way
+        if not is_shown:  # the change has come another way
             merged = base.tip
         only_awaits_approval = task.is_held_after_acceptance and record.commit == task.commit
         is_reworked = not (task.is_delivered or only_awaits_approval or task.state == TaskState.MERGED)

@@ -10,7 +10,7 @@ from cluster.agents.actions.relaying import relay_forge_action, relay_steering_a
 from cluster.agents.actions.verdicts import RejectSubmission
 from cluster.agents.forges.comment_claims import CommentClaims
 from cluster.agents.forges.policy.comments import format_forge_user
-from cluster.agents.merging.log import RACE_GUARDS, MergerStepNotRecorded, StepRecordingOutcome
+from cluster.agents.merging.log import RACE_GUARDS, MergerStepNotRecorded
 from cluster.agents.pull_requests.approvals import PullApprovalChecker
 from cluster.agents.pull_requests.policy.decision import (
     ApplyPullInputToTask,
@@ -20,7 +20,7 @@ from cluster.agents.pull_requests.policy.decision import (
     RequestChanges,
 )
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER, is_refused_by_guard, propose_with_text_or_placeholder
-from cluster.common.refusals import explain_unaccepted_step, is_refused_by_old_statechart
+from cluster.common.refusals import explain_unaccepted_step
 from cluster.runtime.clock import Clock
 from swoosh.client import Accepted, Board, Outcome
 from swoosh.state import BoardTask, LineComment
@@ -52,12 +52,10 @@ class PullEventRecorder:
         step = partial(self._board.delivered, closed=record.closed, content=record.content, altered=record.altered)
         return check_accepted_or_lost_race(await step(name, number, url, record.commit))
 
-    async def record_merge_without_change(self, name: str, number: int, reason: str) -> StepRecordingOutcome:
+    async def record_merge_without_change(self, name: str, number: int, reason: str) -> bool:
         """Record that the forge has merged a task's pull request, but that the base branch lacks its change."""
         outcome = await propose_with_text_or_placeholder(partial(self._board.merge_missed, name, number), reason)
-        if is_refused_by_old_statechart(outcome):
-            return StepRecordingOutcome.UNSUPPORTED
-        return StepRecordingOutcome.YES if check_accepted_or_lost_race(outcome) else StepRecordingOutcome.OVERTAKEN
+        return check_accepted_or_lost_race(outcome)
 
     async def record_pull_merged(self, name: str, task: BoardTask, number: int, commit: str) -> bool:
         """Record that the forge has merged a task's pull request in ``commit``."""

@@ -148,7 +148,7 @@ class CachingPullReader:
         """
         return number in self._pulls
 
-    async def read_task_pull(self, name: str, task: BoardTask, *, fresh: bool, with_feedback: bool) -> PullSnapshot:
+    async def read_task_pull(self, name: str, task: BoardTask, *, fresh: bool) -> PullSnapshot:
         """Read the pull request that the log records for the task ``name``.
 
         Unless ``fresh`` is set, use the cached copy if the last poll has shown no change. That copy may lag, because a
@@ -161,7 +161,7 @@ class CachingPullReader:
         if (fresh or is_outdated) and not await self.fetch_current_pull(record.number):
             self._pulls[record.number] = _build_deleted_pull_placeholder(name, record)
         pull = self._pulls[record.number]
-        if not with_feedback or pull.state == PullState.MERGED:
+        if pull.state == PullState.MERGED:
             if known:  # `read_merged_pull` still needs to know which comments were posted
                 known.request = replace(known.request, pull=pull)
             return PullSnapshot(pull, PullDiscussion())

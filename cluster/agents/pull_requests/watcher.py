@@ -12,7 +12,6 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.forges.interface import Forge, ForgeError, ForgeUnusable, TokenLacksPermission
 from cluster.agents.forges.policy import polling
 from cluster.agents.forges.policy.comments import add_comment_marker
@@ -26,6 +25,7 @@ from cluster.agents.merging.messages import MergeMessageWriter
 from cluster.agents.merging.notes import MergerReporter
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.tasks.unmerged_dependencies import get_pull_request_dependencies
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.pull_requests.authors import close_pull_with_notice, is_unmerged_pull_from_stranger
 from cluster.agents.pull_requests.base_branch import BaseBranchTracker, base_contains_pull_change
 from cluster.agents.pull_requests.forge_merges import MergedPullReporter, find_unrecorded_delivery
@@ -78,7 +78,7 @@ class PullWatcher:
 
     def __init__(
         self,
-        board: MergerBoardWithMemoryFallback,
+        board: PolicyAdoptingBoard,
         forge: Forge,
         repository: MergeRepository,
         base: BaseBranchTracker,
@@ -171,7 +171,7 @@ class PullWatcher:
             self._changed_at = self._clock.monotonic()
         numbers |= {each.number for each in self._reader.open_pulls}
         self._failed = {number: each for number, each in self._failed.items() if number in numbers}
-        if self._board.supports_pull_request_feedback and await self._handle_unrecorded_pulls(board):
+        if await self._handle_unrecorded_pulls(board):
             followed = _select_watched_tasks(board := await self._board.read())
         self._settled = {name: each for name, each in self._settled.items() if name in followed}
         for name, task in followed.items():
@@ -277,9 +277,7 @@ class PullWatcher:
 
     async def _read_pull_and_blockers(self, name: str, task: BoardTask, *, fresh: bool) -> PullSnapshot:
         """Read a task's pull request, and remember its blockers."""
-        request = await self._reader.read_task_pull(
-            name, task, fresh=fresh, with_feedback=self._board.supports_pull_request_feedback
-        )
+        request = await self._reader.read_task_pull(name, task, fresh=fresh)
         if (record := task.pull_request) and record.commit != task.commit and request.pull.head != record.pushed:
             request = replace(
                 request, unrecorded=await find_unrecorded_delivery(self._repository, name, task, request.pull)

@@ -245,9 +245,7 @@ class TargetBranchManager:
         """
         new = await self._repository.history(target.tip, without=[recorded, *filter(None, [target.base_tip])])
         checked = {each.tree for each in snapshot.queue.checks if each.passed}
-        if not self._log.records_checks_in_log:
-            checked = {each.tree for each in new}
-        elif new and new[-1].tree not in checked:  # commits that change no file need no check
+        if new and new[-1].tree not in checked:  # commits that change no file need no check
             checked.add(await self._repository.read_tree_id(recorded))
         foreign = find_commits_bypassing_merge_queue(new, checked)
         await self._repository.protect_target_commit_from_pruning(target.tip)

@@ -69,7 +69,7 @@ from cluster.agents.workers.connection import AgentConnection
 from cluster.agents.workers.discussion import AttemptDiscussion
 from cluster.agents.workers.requests import AgentRequestRelay
 from cluster.agents.workers.supervisor import SUPERVISION_POLL_SECONDS
-from cluster.common.refusals import explain_unaccepted_step, is_refused_by_hold, is_refused_by_old_statechart
+from cluster.common.refusals import explain_unaccepted_step, is_refused_by_hold
 from cluster.common.text import SHORT_COMMIT_DIGITS, format_name_list, sanitize_text_beginning, to_one_line
 from swoosh import budgets, limits
 from swoosh.client import Accepted, Outcome, Refused, Unknown
@@ -509,14 +509,11 @@ class TaskAttempt:
     async def record_failed_try_keeping_claim(self, reason: str) -> bool:
         """Record a failed try of the task on the board while keeping the claim, so that the agent can fix its work.
 
-        Return False if the board refuses, because the task has no further try or because the statechart is too old for
-        this step.
+        Return False if the board refuses, because the task has no further try.
         """
         send_back = partial(self._connection.board.send_back, self.name)
         outcome = await self._connection.propose_step_with_text(lambda text, key: send_back(text, idem_key=key), reason)
-        if is_refused_by_guard(outcome, "task_held") or not (
-            is_refused_by_old_statechart(outcome) or is_refused_by_guard(outcome, "another_try_left")
-        ):
+        if not is_refused_by_guard(outcome, "another_try_left"):
             raise_unless_accepted(outcome)
         return isinstance(outcome, Accepted)
 

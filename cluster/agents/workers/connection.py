@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 
-from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.interfaces import RemoteUnavailable
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.steps import propose_with_text_or_placeholder
 from cluster.common.refusals import is_refused_by_hold
 from cluster.runtime.backoff import ExponentialBackoff
@@ -32,7 +32,7 @@ class SharedBoardView:
 
     async def read(self, client: Client, project: str) -> FullBoardSnapshot:
         """Read the board, and keep it as the latest snapshot. Raise the same errors as ``Board.read``."""
-        self.latest = await CompatibleBoard(client, project, self.board).snapshot()
+        self.latest = await PolicyAdoptingBoard(client, project, self.board).snapshot()
         return self.latest
 
 
@@ -58,7 +58,7 @@ class AgentConnection:
         view: SharedBoardView | None = None,
     ) -> None:
         self._view = view or SharedBoardView()
-        self.board = CompatibleBoard(client, project, self._view.board)
+        self.board = PolicyAdoptingBoard(client, project, self._view.board)
         self.principal = client.principal
         self.clock = clock
         self.lease = lease

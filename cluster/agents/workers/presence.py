@@ -6,8 +6,7 @@ The agents of each pool and role are announced at their start, when they pause o
 between, a heartbeat renews the announcement every ``RENEW_SECONDS``. A member of a council has one key, and therefore
 makes only one announcement, for its workers.
 
-Agents can work without an announcement. So a refusal is ignored. A cluster with statechart 4, for example, refuses
-announcements.
+Agents can work without an announcement. So a refusal is ignored.
 """
 
 from __future__ import annotations
@@ -16,13 +15,13 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 
-from cluster.agents.compatibility.leases import LeaseRenewer
 from cluster.agents.councils.policy import seats
+from cluster.agents.leases import try_renew_lease
 from cluster.agents.policy.attempts.pool import PoolPresenceStatus, decide_pool_presence
 from cluster.agents.workers.pool import PoolAgent
 from cluster.runtime.clock import WakeupSignal, run_with_timeout
 from cluster.runtime.together import cancel_and_wait
-from swoosh.client import ClientError, Outcome, Refused, Unknown
+from swoosh.client import Accepted, ClientError, Refused, Unknown
 from swoosh.facts import LeaseHolder
 from swoosh.state import AttemptRole
 
@@ -75,7 +74,8 @@ class _PresenceAnnouncer:
         """What the board was told last. None if it is unknown whether that has arrived."""
         self._told_labels = self._first.labels
         self._told_size = 0
-        self._renewer = LeaseRenewer(self._first.connection.board, LeaseHolder.POOL, self._pool.clock)
+        self._has_lease = False
+        """Whether the last announcement was accepted. Only then may a heartbeat replace the next one."""
         self._due_ms = 0
         self._valid_seconds, self._renew_seconds, self._poll_seconds = (
             (seats.PRESENT_SECONDS, seats.RENEW_SECONDS, MEMBER_POLL_SECONDS)
@@ -131,9 +131,9 @@ class _PresenceAnnouncer:
 
     async def _renew_announcement(self, state: PoolPresenceStatus) -> None:
         due_ms = self._first.connection.now_ms + round(self._renew_seconds * 1000)
-        is_unchanged = self._told_size == self._count_running_agents()
+        can_renew = self._has_lease and self._told_size == self._count_running_agents()
         with suppress(ClientError):
-            if is_unchanged and await self._renewer.try_heartbeat(self._valid_seconds):
+            if can_renew and await try_renew_lease(self._first.connection.board, LeaseHolder.POOL, self._valid_seconds):
                 self._due_ms = due_ms
             else:
                 await self._send_announcement(state)
@@ -146,20 +146,18 @@ class _PresenceAnnouncer:
         self._is_listed = True
         self._told_labels = first.labels
         self._told_size = self._count_running_agents()
-
-        async def announce(heartbeats: bool) -> Outcome:
-            return await first.connection.board.announce(
+        self._has_lease = False
+        with suppress(ClientError):
+            outcome = await first.connection.board.announce(
                 self._pool.launcher.name,
                 first.role,
                 seconds=0 if state is PoolPresenceStatus.GONE else self._valid_seconds,
                 size=self._told_size,
                 labels=first.labels if first.role is AttemptRole.WORK else (),
                 available=state is PoolPresenceStatus.AVAILABLE,
-                heartbeats=heartbeats,
+                heartbeats=True,
             )
-
-        with suppress(ClientError):
-            outcome = await self._renewer.acquire(announce)
+            self._has_lease = isinstance(outcome, Accepted)
             if isinstance(outcome, Refused):
                 self._told = None if outcome.retryable or first.member else state
                 self._is_listed = was_listed

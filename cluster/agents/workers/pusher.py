@@ -19,7 +19,6 @@ from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.agents.policy.submissions.unpushed import RETRY_SECONDS, RETRY_SECONDS_MAX, is_push_due
 from cluster.agents.steps import propose_with_text_or_placeholder
 from cluster.agents.workers.attempt import get_last_pushed_pull_commit
-from cluster.common.refusals import is_refused_by_old_statechart
 from cluster.common.text import to_one_line
 from cluster.git.errors import RepositoryError
 from cluster.identities import read_approvals
@@ -130,10 +129,8 @@ class SubmissionPusher:
         return await push(PushScanOptions(cleared=[task.commit]))
 
     async def _withhold_submission(self, name: str, task: BoardTask, requirements: Sequence[str], reason: str) -> bool:
-        """Make the push wait for an operator. Before statechart 10, the work has to go back to its agent instead."""
+        """Make the push wait for an operator."""
         outcome = await self._board.hold_submission(name, task.commit, requirements, withhold=bool(requirements))
-        if is_refused_by_old_statechart(outcome):
-            return await self._report_push_failure(name, task, reason, failed=True)
         if isinstance(outcome, Accepted):
             self._say(f"The work on {name} is not pushed before you allow that: {to_one_line(reason)}")
         return isinstance(outcome, Accepted)

@@ -11,8 +11,8 @@ from functools import partial
 from pathlib import Path
 
 from cluster.agents import names
+from cluster.agents.active_statechart import require_supported_statechart
 from cluster.agents.agent_keys import register_agent
-from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.councils.seats import CouncilSeatKeeper, LocalCouncilMember
 from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.examiner import SubmissionExaminer
@@ -21,6 +21,7 @@ from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.interfaces import AgentIdentity, SandboxMode
 from cluster.agents.names import ReservedName
 from cluster.agents.policy.rules import compute_reviewer_count
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.workers.discussion import ForgeLookup, find_no_forge
 from cluster.agents.workers.launcher import AgentProcessLauncher
 from cluster.agents.workers.memory import MemoryTracker
@@ -118,13 +119,14 @@ async def run_agents(
             open_repository_client(home, home.load_signing_key(), Policy(budget=CONNECT_TIMEOUT_SECONDS))
         )
         try:
+            await require_supported_statechart(person)
             board = (await shared.view.read(person, member.project)).board
         except Unavailable:
             if not exists(home.nodes_folder):  # the cluster runs elsewhere
                 raise
             where = f"the cluster of {home.top} does not answer at {', '.join(member.endpoints)}"
             raise Unavailable(f"{where}; start it with `swoosh up`") from None
-        stack.enter_context(guard_pushes(CompatibleBoard(person, member.project)))
+        stack.enter_context(guard_pushes(PolicyAdoptingBoard(person, member.project)))
         watching = (shared.relay_board_changes(person, member.project, clock), memory.sample_memory_periodically(clock))
         stack.push_async_callback(cancel_and_wait, [asyncio.ensure_future(each) for each in watching])
         starter = _TeamStarter(home, person, stack)

@@ -32,17 +32,14 @@ from swoosh.state import AttemptRole, BoardTask
 
 
 def perform_board_action_or_exit(
-    connection: CommandConnection, project: str, key: Key, action: BoardAction, until_upgraded: str | None = None
+    connection: CommandConnection, project: str, key: Key, action: BoardAction
 ) -> ActionResult:
-    """Perform an action, or end the command with an error.
-
-    ``until_upgraded`` is the advice to show if the statechart is too old for the action.
-    """
+    """Perform an action, or end the command with an error."""
     try:
         return perform_board_action(connection, project, key, action)
     except ActionError as error:
         if isinstance(error, ActionNotAccepted):
-            exit_unless_accepted(error.outcome, until_upgraded)
+            exit_unless_accepted(error.outcome)
         exit_with_error(str(error))
 
 

@@ -14,34 +14,22 @@ from cluster.cli.common.completion import complete_task_id
 from cluster.cli.common.connection import CommandConnection
 from cluster.cli.common.messages import exit_with_error
 from cluster.cli.common.project_options import create_key_option
-from cluster.cli.common.queries import fetch_active_chart
 from cluster.cli.common.submitting import add_key_advice
-from cluster.common.refusals import explain_unaccepted_step, is_refused_by_old_statechart
+from cluster.common.refusals import explain_unaccepted_step
 from cluster.git.errors import RepositoryError
 from cluster.local_cluster.home import RepositoryHome, find_repository_home
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Key, Outcome
-from swoosh.state import MergeQueue
-
-OLD_STATECHART_MESSAGE = (
-    "this cluster runs an older statechart, which records neither checks nor the target's commit. An admin changes "
-    "that by upgrading all nodes and then running `swoosh upgrade activate`"
-)
-
 
 user_key_option = create_key_option("Your key")
 task_argument = click.argument("task", shell_complete=complete_task_id)
 
 
-def exit_unless_accepted(outcome: Outcome, until_upgraded: str | None = None) -> None:
-    """End the command with an error unless ``outcome`` says that the cluster accepted the proposal.
-
-    ``until_upgraded`` is the advice to show if the proposal failed because the cluster's statechart is too old.
-    """
+def exit_unless_accepted(outcome: Outcome) -> None:
+    """End the command with an error unless ``outcome`` says that the cluster accepted the proposal."""
     outcome = add_key_advice(outcome)
     if not isinstance(outcome, Accepted):
-        advice = f". Until then, {until_upgraded}" if until_upgraded and is_refused_by_old_statechart(outcome) else ""
-        exit_with_error(explain_unaccepted_step(outcome) + advice)
+        exit_with_error(explain_unaccepted_step(outcome))
 
 
 def run_with_cluster_client[T](
@@ -103,13 +91,6 @@ def require_user_repository(command: str) -> RepositoryHome:
         exit_with_error(str(error))
     asyncio.run(set_up_saved_forge_token(home))
     return home
-
-
-async def does_chart_record_merges(client: Client, queue: MergeQueue) -> bool:
-    """Return whether the cluster's active statechart is new enough to record the merge queue's checks and the
-    commit of the target branch.
-    """
-    return bool(queue.commit) or "TARGET_MOVED" in (await fetch_active_chart(client)).project.transitions
 
 
 def get_unix_time_ms() -> int:

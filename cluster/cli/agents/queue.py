@@ -15,13 +15,10 @@ from cluster.agents.policy.status.queue_status import (
     format_target_status,
 )
 from cluster.cli.agents.board import (
-    OLD_STATECHART_MESSAGE,
-    does_chart_record_merges,
     get_unix_time_ms,
     run_with_cluster_client,
 )
 from cluster.cli.common.connection import CommandConnection, add_connection_options
-from cluster.cli.common.messages import print_message
 from cluster.cli.common.output import print_json, print_table
 from cluster.cli.common.project_options import project_option
 from swoosh.client import Board, Client
@@ -43,8 +40,6 @@ def queue(connection: CommandConnection, project: str) -> None:
         seen, _, recorded, *_ = await board.excerpt(each=TASKS_FETCHED_PER_STATE)
         if seen.count_in(TaskState.ACCEPTED) > TASKS_FETCHED_PER_STATE:
             seen, recorded = await board.read_with_queue()
-        if not await does_chart_record_merges(client, recorded):
-            print_message(f"Only the waiting tasks are shown: {OLD_STATECHART_MESSAGE}.")
         return build_queue_status(seen, recorded, get_unix_time_ms())
 
     status = run_with_cluster_client(connection, read)

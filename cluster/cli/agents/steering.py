@@ -44,8 +44,6 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.rewording import REJECT_ADVICE
 from swoosh.state import PRIORITY_LOWEST, BoardTask, TaskState
 
-OMIT_HINT_OPTIONS_ADVICE = "leave out --priority, --label, --file and --acceptance"
-
 
 @click.command(epilog="Example: swoosh task answer parser 'Accept both spellings'")
 @task_argument
@@ -85,15 +83,7 @@ def message(connection: CommandConnection, project: str, key: Key, task: str, te
     """
     if not text.strip():
         raise click.UsageError("the message is empty")
-    print_message(
-        perform_board_action_or_exit(
-            connection,
-            project,
-            key,
-            SendMessageToAgent(task, text),
-            until_upgraded="release the task, and edit its text",
-        ).message
-    )
+    print_message(perform_board_action_or_exit(connection, project, key, SendMessageToAgent(task, text)).message)
 
 
 @click.command(epilog="Example: swoosh task stop parser 'It goes the wrong way'")
@@ -108,8 +98,7 @@ def stop(connection: CommandConnection, project: str, key: Key, task: str, reaso
     Its agent saves what it has written, and this does not count as a failed attempt. No agent takes the task until
     `swoosh task retry`. To let the next agent take it at once, use `swoosh task release` instead.
     """
-    instead = "`swoosh task drop` keeps agents off it, and `swoosh task retry` brings it back"
-    perform_board_action_or_exit(connection, project, key, StopTaskAction(task, reason), until_upgraded=instead)
+    perform_board_action_or_exit(connection, project, key, StopTaskAction(task, reason))
     print_message(f"{task} is stopped. `swoosh task retry {task}` lets the agents go on with it.")
 
 
@@ -163,11 +152,7 @@ def drop(connection: CommandConnection, project: str, key: Key, task: str, reaso
         board = run_with_cluster_client(connection, lambda client: Board(client, project).read())
         dependents = ask_about_dependents(task, board) or exit_with_error(f"{task} was not dropped")
     action = DropTaskAction(task, reason, DependentTaskHandling(dependents or DependentTaskHandling.CONTINUE))
-    print_message(
-        perform_board_action_or_exit(
-            connection, project, key, action, until_upgraded="drop the tasks after it too, and retry them later"
-        ).message
-    )
+    print_message(perform_board_action_or_exit(connection, project, key, action).message)
 
 
 def ask_about_dependents(task: str, board: BoardSnapshot) -> DependentTaskHandling | None:
@@ -272,13 +257,7 @@ def edit(
         title, text = _edit_task_in_editor(task, find_task_or_exit(connection, project, task))
     try:
         print_message(
-            perform_board_action_or_exit(
-                connection,
-                project,
-                key,
-                ModifyTask(task, title, text, **revision),
-                until_upgraded=OMIT_HINT_OPTIONS_ADVICE,
-            ).message
+            perform_board_action_or_exit(connection, project, key, ModifyTask(task, title, text, **revision)).message
         )
     except click.exceptions.Exit:
         if uses_editor:
@@ -315,10 +294,9 @@ def pause(connection: CommandConnection, project: str, is_all: bool, key: Key, n
     still merged. The step CONTROL_PAUSED of `swoosh propose` is different: it puts the whole project on hold, so that
     no step on any task is accepted.
     """
-    instead = "`swoosh stop` ends the agents of this repository"
 
     def pause_project(name: str) -> None:
-        done = perform_board_action_or_exit(connection, name, key, PauseAgents(now), until_upgraded=instead)
+        done = perform_board_action_or_exit(connection, name, key, PauseAgents(now))
         print_message(f"Project {name}: {done.message}")
 
     if is_all:
@@ -339,10 +317,9 @@ def pause(connection: CommandConnection, project: str, is_all: bool, key: Key, n
 @add_connection_options
 def resume(connection: CommandConnection, project: str, is_all: bool, key: Key) -> None:
     """Let the agents go on after `swoosh pause`."""
-    instead = "its agents cannot be paused, so there is nothing to resume"
 
     def resume_project(name: str) -> None:
-        done = perform_board_action_or_exit(connection, name, key, ResumeAgents(), until_upgraded=instead)
+        done = perform_board_action_or_exit(connection, name, key, ResumeAgents())
         print_message(f"Project {name}: {done.message}")
 
     if is_all:

@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING
 
 import click
 
+from cluster.agents.active_statechart import require_supported_statechart
 from cluster.agents.policy.merging.problems import format_full_warning
 from cluster.cli.agents.board import (
-    OLD_STATECHART_MESSAGE,
-    does_chart_record_merges,
     require_user_repository,
     run_with_client_and_report_git_errors,
 )
@@ -64,12 +63,8 @@ def reset(connection: CommandConnection, project: str, key: Key, revision: str |
     home = require_user_repository("target reset")
 
     async def plan(client: Client) -> tuple[TargetResetter, TargetResetPlan | None]:
+        await require_supported_statechart(client)
         board, queue = await Board(client, project).read_with_queue()
-        if not await does_chart_record_merges(client, queue):
-            exit_with_error(
-                f"{OLD_STATECHART_MESSAGE}. Until then, move the branch with git, "
-                "and use `swoosh task retry` for its tasks"
-            )
         resetter = TargetResetter(home, GitMergeRepository(home, SystemClock()), board, queue)
         planned = await resetter.plan_reset(revision, drop=drop)
         for line in describe_reset(planned, board.tasks) if planned else ():

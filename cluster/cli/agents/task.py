@@ -196,11 +196,7 @@ def add(
         )
     else:
         new = AddTaskAction(title or "", text, after, name or "", **hints)
-        print_message(
-            perform_board_action_or_exit(
-                connection, project, key, new, until_upgraded=steering.OMIT_HINT_OPTIONS_ADVICE
-            ).message
-        )
+        print_message(perform_board_action_or_exit(connection, project, key, new).message)
 
 
 def _add_tasks_from_plan(
@@ -210,11 +206,11 @@ def _add_tasks_from_plan(
 
     Give each task the fields in ``hints``, such as a priority or labels.
     """
-    from cluster.agents.compatibility.board import CompatibleBoard
     from cluster.agents.plans.applying import add_missing_plan_items
     from cluster.agents.plans.reading import read_plan
     from cluster.agents.policy.plans.summary import describe_parsed_plan
     from cluster.agents.policy.plans.sync import SyncChangeKind
+    from cluster.agents.policy_board import PolicyAdoptingBoard
 
     home = find_current_repository()
     replace = msgspec.structs.replace
@@ -224,7 +220,7 @@ def _add_tasks_from_plan(
         for line in describe_parsed_plan(plan, all_notes=True):
             print_message(line)
         sync = run_with_cluster_client(
-            connection, lambda client: add_missing_plan_items(CompatibleBoard(client, project), [plan]), key
+            connection, lambda client: add_missing_plan_items(PolicyAdoptingBoard(client, project), [plan]), key
         )
     except ValueError as error:
         exit_with_error(str(error))

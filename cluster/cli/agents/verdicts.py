@@ -126,7 +126,7 @@ def reject(
             connection, lambda _: add_code_quotes(home, rules, task, found, comments), key
         )
     action = RejectSubmission.from_line_comments(task, work, reason, comments)
-    perform_board_action_or_exit(connection, project, key, action, until_upgraded="put your comments into the reason")
+    perform_board_action_or_exit(connection, project, key, action)
     print_message(to_one_line(f"Rejected {task} ({work}). Its next attempt gets your reason."))
 
 
@@ -145,8 +145,7 @@ def unmet(connection: CommandConnection, project: str, key: Key, task: str, crit
     The council plans more work, and its next verifier gets your reason.
     """
     action = MarkCriterionUnmet(task, criterion, reason)
-    advice = "say what is missing with `swoosh plan`"
-    print_message(perform_board_action_or_exit(connection, project, key, action, until_upgraded=advice).message)
+    print_message(perform_board_action_or_exit(connection, project, key, action).message)
 
 
 @click.command("allow-push", epilog="Example: swoosh task allow-push parser")

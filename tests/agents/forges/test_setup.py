@@ -191,7 +191,7 @@ async def test_a_helper_for_all_projects_sends_nothing_to_a_host_that_a_project_
     asked = client(Script())
     helper = Helper(asked, iter_project_rows, HelperSettings(forge=access), CLOCK, print)
     with pytest.raises(ForgeTokenMissing, match="only a project names"):
-        await helper._prepare_drivers(_SharedStreamBoard(asked, "atlas", helper.clock, print), await user.home())
+        await helper._prepare_drivers(_SharedStreamBoard(asked, "atlas", print), await user.home())
 
 
 async def test_the_released_option_serves_any_host_and_leaves_git_its_own_login(user):

@@ -22,12 +22,10 @@ from cluster.agents.workspace.repository import GitRepository
 from cluster.git.command import GitError
 from cluster.local_cluster.home import find_repository_home
 from cluster.runtime.clock import SystemClock
-from tests.helpers.agents import worker_world
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.scripts import ScriptedTeam, until
 from tests.helpers.common.gits import Repository
 from tests.helpers.common.source_tree import ROOT
-from tests.helpers.core.charts import released_chart
 from tests.helpers.core.restrictions import OWN_POLICY, OWN_SECRET, pause, quarantine, revoke
 from tests.helpers.standins.scripted_claude import script
 
@@ -294,22 +292,17 @@ def test_the_remotes_words_come_without_gits_and_without_secrets():
     assert extract_remote_message(declined(f"Found {SECRET}    ")) == "Found [REDACTED]\npre-receive hook declined"
 
 
-@pytest.mark.parametrize(("hold", "is_old"), [(quarantine, False), (pause, False), (quarantine, True)])
-async def test_a_hold_stops_the_agent_and_its_work_is_saved_but_not_pushed_in_a_quarantine(
-    tmp_path, monkeypatch, hold, is_old
-):
+@pytest.mark.parametrize("hold", [quarantine, pause])
+async def test_a_hold_stops_the_agent_and_its_work_is_saved_but_not_pushed_in_a_quarantine(tmp_path, monkeypatch, hold):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    if is_old:
-        monkeypatch.setattr(worker_world, "the_chart", lambda: released_chart("9"))
     story = Shared(tmp_path)
     started = tmp_path / "started"
-    story.world.unknown_fields = ("hold", "policy_hash") if is_old else ()
     await story.add("parser")
     command = f"test -e half && echo rest > rest && exit; echo first-half > half; touch '{started}'; sleep 600"
     async with story.running("alice", command):
         await until(started.exists)
         end = hold(story.world.solo)
-        await until(lambda: story.has_said("waits for the cluster" if is_old else "starts nothing for now"))
+        await until(lambda: story.has_said("starts nothing for now"))
         assert story.has_published("first-half") == (hold is pause)
         end()
         await until(lambda: story.has_said("has submitted"))

@@ -5,7 +5,6 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from chaos.workload.solo import Solo
 from chaos.workload.steer import drive
 from cluster.agents.local.dry_run import preview_plan_changes
 from cluster.agents.local.plan_checkout import GitPlanFiles
@@ -18,7 +17,6 @@ from swoosh.client import Accepted, Board, Unavailable
 from swoosh.client.transport import SystemClientEntropy
 from tests.helpers.agents.worker_world import PROJECT, World, sdk
 from tests.helpers.common.gits import Repository
-from tests.helpers.core.charts import released_chart
 from tests.helpers.core.restrictions import quarantine
 
 PLAN = "- [ ] Paint it red {#paint}\n- [ ] Feed the walrus {#walrus}\n- [ ] Watch the heron {#heron}\n"
@@ -29,7 +27,7 @@ ALL = ["paint", "walrus", "heron"]
 class Run:
     """A repository with a committed plan, and what `swoosh up` does about it."""
 
-    def __init__(self, folder, chart=None):
+    def __init__(self, folder):
         self.repository = Repository(folder / "atlas")
         self.clock = ManualClock()
         self.said = []
@@ -37,7 +35,7 @@ class Run:
         self.file = self.repository.path / "PLAN.md"
         self.git = self.repository.git
         world = World()
-        self.solo = world.solo = Solo(chart) if chart else world.solo
+        self.solo = world.solo
         drive(world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
         world.busy = False
         self.board, self.agent = (Board(sdk(world, who, SystemClientEntropy()), PROJECT) for who in ("op", "alice"))
@@ -263,15 +261,6 @@ async def test_a_task_that_a_person_stops_at_the_same_moment_stays_stopped(run, 
     monkeypatch.setattr(Board, "stop", stop_second)
     await run.look()
     assert (await run.board.read()).tasks["paint"].wait.reason == "not today"
-
-
-async def test_a_cluster_with_statechart_4_gets_the_new_items_and_says_that_it_follows_nothing(tmp_path):
-    run = Run(tmp_path, released_chart(4))
-    await run.start()
-    run.file.write_text(f"{SHORTER}- [ ] Otter {{#otter after=paint priority=0}}\n")
-    await run.start()
-    assert await run.unfinished() == [*ALL, "otter"]
-    assert "were left out" in run.said[-2] and "does not follow its changes" in run.said[-1]
 
 
 async def test_a_dry_run_shows_the_plan_and_makes_nothing(tmp_path):

@@ -7,7 +7,6 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from chaos.workload.solo import Solo
 from chaos.workload.steer import drive
 from cluster.agents.forges.backoff import ForgeThrottled
 from cluster.agents.local import runner_lease
@@ -22,7 +21,6 @@ from swoosh.client import Board
 from swoosh.obstacles import describe_obstacle, list_obstacles
 from swoosh.state import AttemptCause
 from tests.helpers.agents.worker_world import World, sdk
-from tests.helpers.core.charts import released_chart
 
 TOKEN = "plain-words-that-no-scanner-knows"
 
@@ -65,11 +63,9 @@ class Runner:
 
 
 @pytest.fixture
-def world(monkeypatch, request):
+def world(monkeypatch):
     monkeypatch.setattr(FORGE_CREDENTIALS, "tokens", {TOKEN})
     world = World()
-    if version := getattr(request, "param", None):
-        world.solo = Solo(released_chart(version))
     world.busy = False
     drive(world.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
     return world
@@ -95,15 +91,14 @@ def causes(world):
     ]
 
 
-@pytest.mark.parametrize(("world", "records"), [(None, 0), (10, 20)], indirect=["world"])
-async def test_idle_runners_add_records_only_under_an_older_statechart(world, runners, records):
+async def test_idle_runners_add_no_records(world, runners):
     first, second = runners
     before = len(world.wal())
     world.sent.clear()
     for _ in range(10):
         assert await first.polls(after=runner_lease.RENEW_SECONDS)
         assert not await second.polls()
-    assert len(world.wal()) - before == len(world.sent) == records
+    assert len(world.wal()) - before == len(world.sent) == 0
 
 
 async def test_a_runner_with_heartbeats_and_one_without_exclude_each_other(world, runners):
@@ -118,7 +113,6 @@ async def test_a_runner_with_heartbeats_and_one_without_exclude_each_other(world
         assert not await first.polls(after=runner_lease.RENEW_SECONDS)
 
 
-@pytest.mark.parametrize("world", [None, 10], indirect=True)
 async def test_a_standby_replaces_a_silent_runner_which_then_stands_by(runners):
     first, second = runners
     assert not await second.polls(after=runner_lease.LEASE_SECONDS + 1)

@@ -20,8 +20,7 @@ async def hand_in(team, name, base):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("chart", [5, None])
-def test_an_agent_that_ignores_the_target_uses_up_its_tries_although_the_target_moves(chart):
+def test_an_agent_that_ignores_the_target_uses_up_its_tries_although_the_target_moves():
     async def run(team):
         await team.begin("stubborn", "a", "b", "c", tries=2)
         team.helper(has_token=False)
@@ -31,12 +30,11 @@ def test_an_agent_that_ignores_the_target_uses_up_its_tries_although_the_target_
             assert team.task("stubborn").failures == failures
         assert team.task("stubborn").state == "STUCK"
 
-    on_virtual_time(run, chart=chart)
+    on_virtual_time(run)
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("chart", [5, None])
-def test_honest_conflicts_are_free_up_to_a_bound_that_twenty_agents_do_not_reach(chart):
+def test_honest_conflicts_are_free_up_to_a_bound_that_twenty_agents_do_not_reach():
     async def run(team):
         await team.begin("unlucky", tries=1)
         team.helper(has_token=False)
@@ -46,9 +44,9 @@ def test_honest_conflicts_are_free_up_to_a_bound_that_twenty_agents_do_not_reach
             await hand_in(team, "unlucky", base)
         task = team.task("unlucky")
         assert task.state == "STUCK" and task.claims == FREE_RETRIES_MAX > 20
-        assert task.failures == 1 if chart else task.wait.outcome == WaitCause.NO_PROGRESS
+        assert task.wait.outcome == WaitCause.NO_PROGRESS
 
-    on_virtual_time(run, chart=chart)
+    on_virtual_time(run)
 
 
 @story

@@ -424,7 +424,7 @@ async def test_a_helper_tells_of_each_task_that_it_merges_or_sends_back(story: M
     await story.rules()
     for name in ("first", "second"):
         await story.work(name, {"readme": name})
-    board = _SharedStreamBoard(story.board("pam").client, PROJECT, story.clock, story.say)
+    board = _SharedStreamBoard(story.board("pam").client, PROJECT, story.say)
     await Merger(
         board, GitMergeRepository(await find_repository_home(story.atlas.path), story.clock), story.clock, print
     ).process_pending_work()

@@ -102,19 +102,6 @@ def test_a_persons_approval_covers_later_paths_but_neither_new_secrets_nor_their
     on_virtual_time(run)
 
 
-def test_before_statechart_10_the_work_goes_back_and_only_a_repetition_counts():
-    async def run(team):
-        await team.begin("schema")
-        protect(team.world)
-        team.helper(has_token=False)
-        for failures in (0, 1):
-            await team.work("schema", WORK)
-            await team.until_state("schema", "OPEN")
-            assert team.task("schema").failures == failures and "schema.sql" in team.task("schema").reasons[-1]
-
-    on_virtual_time(run, chart="9")
-
-
 @each_change
 def test_unapproved_work_gets_no_pull_request(change):
     async def run(team):
@@ -148,9 +135,9 @@ def test_an_open_pull_request_is_held_and_its_merge_is_flagged_unless_a_person_a
     on_virtual_time(run)
 
 
-@pytest.mark.parametrize(("hold", "chart"), [(quarantine, None), (pause, "9")])
+@pytest.mark.parametrize("hold", [quarantine, pause])
 @pytest.mark.slow
-def test_what_happens_at_pull_requests_in_a_hold_takes_effect_when_it_ends(hold, chart):
+def test_what_happens_at_pull_requests_in_a_hold_takes_effect_when_it_ends(hold):
     async def run(team):
         names = "merged", "closed", "reviewed"
         await team.begin(*names)
@@ -167,7 +154,7 @@ def test_what_happens_at_pull_requests_in_a_hold_takes_effect_when_it_ends(hold,
         await team.until(lambda: [team.task(name).state for name in names] == ["MERGED", "STUCK", "OPEN"])
         assert not team.warnings()
 
-    on_virtual_time(run, chart=chart)
+    on_virtual_time(run)
 
 
 def test_own_rules_add_to_the_built_in_ones_and_find_values_that_look_like_placeholders():

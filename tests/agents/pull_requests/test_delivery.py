@@ -382,46 +382,6 @@ async def test_200_open_requests_at_rest_cost_little(team):
     assert len(team.world.sent) == steps
 
 
-def test_with_statechart_4_the_released_option_works_as_before_and_goes_on_after_the_upgrade():
-    async def run(team):
-        await team.begin("merged", "closed", "open", "reworked")
-        helper = team.helper(reopens=True)
-        for name in ("merged", "closed", "open", "reworked"):
-            await team.work(name)
-            await team.until(lambda name=name: f"{name} waits to be merged at https://" in team.task(name).delay)
-        team.squash(team.requests("merged")[0])
-        team.forge.close("grace", team.requests("closed")[0].number)
-        team.forge.review("grace", team.requests("open")[0].number, "request_changes", "Use tabs")
-        sure(await team.operator.reopen("reworked", "Once more"))
-        await team.clock.sleep(200)
-        assert [team.task(name).state for name in ("merged", "closed", "open")] == ["MERGED", "OPEN", "ACCEPTED"]
-        assert team.task("closed").reasons[0].startswith("its pull request was closed and not merged: https://")
-        assert team.objects.has_ancestor(team.branches[DEFAULT_TARGET_BRANCH], team.branches["main"])
-
-        team.upgrade()
-        await team.until_state("open", "OPEN")
-        assert team.task("reworked").open_pull_request
-        for name in ("closed", "open", "reworked"):
-            await team.deliver(name)
-        assert [len(team.requests(name)) for name in ("merged", "closed", "open", "reworked")] == [1, 2, 1, 1]
-        assert not any("cannot" in each for each in helper.said)
-
-    on_virtual_time(run, chart=4)
-
-
-def test_with_statechart_4_the_new_option_says_what_to_upgrade():
-    async def run(team):
-        await team.begin("parser")
-        await team.work("parser")
-        helper = team.helper()
-        await team.clock.sleep(200)
-        (said,) = helper.said
-        assert "swoosh upgrade activate" in said
-        assert (team.task("parser").state, team.requests("parser")) == ("ACCEPTED", [])
-
-    on_virtual_time(run, chart=4)
-
-
 @story
 async def test_only_the_bare_stop_command_stops_and_the_request_stays_open(team):
     await team.begin("parser")

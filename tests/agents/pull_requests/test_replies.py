@@ -6,11 +6,11 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace as replace_fields
 
-from cluster.agents.compatibility.board import CompatibleBoard
 from cluster.agents.forges.policy.items import ForgePull
 from cluster.agents.policy.attempts.remark_replies import SHORTENED_NOTICE, AttemptReplies, list_unanswered_remarks
 from cluster.agents.policy.attempts.replies import parse_commit_subject, split_pull_request_message
 from cluster.agents.policy.submissions.findings import build_finding
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.pull_requests.policy import agent_texts, description, reply_comments
 from cluster.agents.pull_requests.policy.feedback import PullDiscussion
 from cluster.agents.workers.pull_request_prompt import format_worker_paragraphs, read_template
@@ -48,7 +48,7 @@ async def answer(team, message, *, changes=False):
         commit = team.branches["swoosh/rework"] = team.objects.write_commit(
             files, [base], "claude", "Again", dated=True
         )
-    board = CompatibleBoard(team.worker.client, team.worker.project)
+    board = PolicyAdoptingBoard(team.worker.client, team.worker.project)
     texts = {"subject": parse_commit_subject(message) or "", "replies": replies.list_for_submission(task)}
     sure(await board.done("parser", commit=commit, branch="swoosh/rework", note=note, **texts))
     if changes:
@@ -186,22 +186,6 @@ def test_after_ten_rounds_of_reviews_the_task_waits_for_a_retry():
         assert len(team.taken("TASK_JUDGED")) == 1
 
     on_virtual_time(run)
-
-
-@pytest.mark.slow
-def test_an_older_statechart_gets_the_replies_in_the_summary_and_its_upgrade_repeats_no_comment():
-    async def run(team):
-        request = await delivered(team)
-        team.forge.review("grace", request.number, "comment", "Why?")
-        await answer(team, "Mended.\nREPLY {0}: Because.", changes=True)
-        before = comments(team, request)
-        assert team.task("parser").failures == 1 and "> Because." in before[-1]
-        team.upgrade()
-        team.helper()
-        await team.clock.sleep(200)
-        assert comments(team, request) == before
-
-    on_virtual_time(run, chart=10)
 
 
 @pytest.mark.parametrize(

@@ -6,16 +6,13 @@ from dataclasses import replace
 
 import pytest
 
-from chaos.workload.solo import Solo
 from cluster.agents.policy.runs import AgentUnavailability
 from cluster.agents.workers.presence import keep_agents_announced
 from cluster.runtime.together import cancel_and_wait
 from swoosh.state import AttemptCause
 from tests.agents.workers.pools import idle, new_world, running, takers
-from tests.helpers.agents import worker_world
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.scripts import ScriptedTeam, until
-from tests.helpers.core.charts import released_chart
 
 WRITE = 'echo x > "$SWOOSH_TASK_ID"'
 
@@ -100,15 +97,3 @@ async def test_announcements_wake_no_idle_agent_unless_a_task_depends_on_them():
         await until(lambda: idle(agent.pool))
         agent.pool.shared.handle_transition("AGENTS_PRESENT")
         assert idle(agent.pool) == [agent]
-
-
-@pytest.mark.slow
-async def test_statechart_4_refuses_one_announcement_and_nobody_hears_of_it(tmp_path, monkeypatch):
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(worker_world, "Solo", lambda _, **how: Solo(released_chart(4), **how))
-    story = ScriptedTeam(tmp_path)
-    await story.add("parser")
-    async with present(story, "alice", "claude", WRITE, once=True) as (_, working):
-        assert await working
-    assert sum(each["transition"] == "AGENTS_PRESENT" for each in story.world.sent) == 1
-    assert len(story.said) == 2

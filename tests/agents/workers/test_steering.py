@@ -11,10 +11,8 @@ from cluster.agents.policy.runs import AgentUnavailability, CommandEndCause, Com
 from cluster.agents.workers import attempt, pool, supervisor, worker
 from cluster.agents.workers.reviewer import Reviewer
 from cluster.agents.workers.status import AgentActivity
-from cluster.config import packaged_chart
 from swoosh.hashing import compute_file_digest
 from swoosh.state import AgentInputRequest, AttemptCause, Budget, Choice, LineComment, Usage
-from tests.helpers.agents import worker_world
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.scripts import ScriptedTeam, until
 
@@ -354,20 +352,3 @@ async def test_line_comments_outlast_a_failed_attempt_and_reach_the_next_reviewe
     assert told in story.atlas.git("show", f"{parser(story).commit}:prompt")
     async with story.running("bob", puppets, kind=Reviewer):
         assert told in (await puppets.next()).job.prompt
-
-
-async def test_statechart_4_gets_plain_heartbeats_and_no_requests(tmp_path, monkeypatch, puppets):
-    older = next(chart for chart in packaged_chart().others if chart.version == "4")
-    solo = worker_world.Solo
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(worker_world, "Solo", lambda _, **how: solo(older, **how))
-    story = ScriptedTeam(tmp_path)
-    await story.add("parser")
-    async with story.running("alice", puppets, once=True) as alice:
-        program = await puppets.next()
-        program.usage = Usage(100)
-        program.request = PERMISSION
-        await until(lambda: program.answers == [(1, "no")])
-        program.write("code")
-        program.end()
-        assert await alice

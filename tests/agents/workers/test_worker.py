@@ -7,20 +7,17 @@ from pathlib import Path
 
 import pytest
 
-from chaos.workload.solo import Solo
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.policy.attempts import availability
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from cluster.agents.workers import connection, prompts
 from cluster.agents.workspace.repository import GitRepository
-from cluster.config import packaged_chart
 from cluster.git.errors import RepositoryError
 from cluster.runtime.backoff import ExponentialBackoff
 from swoosh.client import Refused
 from swoosh.hashing import compute_file_digest
 from swoosh.outcome import Code
 from swoosh.state import TaskRules
-from tests.helpers.agents import worker_world
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.scripts import ScriptedTeam, until
 
@@ -354,7 +351,7 @@ async def test_work_that_cannot_be_published_stays_in_its_workspace_for_the_next
         assert await agent.pool.repository.recover_abandoned_workspaces([agent.identity]) == []
 
 
-# --- other machines and older clusters --------------------------------------------------------------------------------
+# --- other machines ---------------------------------------------------------------------------------------------------
 
 
 async def test_machines_share_their_work_through_a_remote(story):
@@ -378,21 +375,6 @@ async def test_an_agent_waits_for_a_remote_that_is_away(story, tmp_path, monkeyp
         away.rename(story.atlas.path)
         assert await running
     assert "new" in story.files((await story.task("parser")).commit)
-
-
-async def test_agents_work_with_a_cluster_that_still_has_statechart_4(tmp_path, monkeypatch):
-    older = next(chart for chart in packaged_chart().others if chart.version == "4")
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(worker_world, "Solo", lambda _, **how: Solo(older, **how))
-    story = ScriptedTeam(tmp_path)
-    await story.add("parser")
-    assert not await story.run("alice", LIMIT)
-    assert not await story.run("alice", "echo 'QUESTION: Which format?'")
-    assert not await story.run("alice", "echo key = AKIA$(echo Q7ZR4NW2KD5HT3VB) > settings")
-    assert await story.run("alice", "rm settings; echo x > parser.py")
-    assert await story.review("bob", "true")
-    task = await story.task("parser")
-    assert (task.state, task.failures) == ("ACCEPTED", 2) and "swoosh upgrade activate" in task.reasons[-1]
 
 
 async def test_an_agent_whose_claims_are_refused_does_not_try_for_ever(story, monkeypatch):

@@ -2,6 +2,7 @@
 
 import pytest
 
+from cluster.common.refusals import OLD_STATECHART_MESSAGE
 from cluster.local_cluster.home import ClusterMembershipFile, RepositoryHome
 from swoosh.client import Key
 from swoosh.state import LineComment
@@ -150,8 +151,8 @@ async def test_with_an_older_statechart_each_command_says_what_to_do(tmp_path, m
         person = Person(Operator(node, url, key_file(tmp_path, "operator")))
         for words in (["task", "stop", "parser"], ["task", "message", "parser", "Hello"], ["pause"], ["resume"]):
             done = await person.types(*words)
-            assert done.exit_code == 1 and "swoosh upgrade activate. Until then, " in done.stderr, done.output
+            assert done.exit_code == 1 and OLD_STATECHART_MESSAGE in done.stderr, done.output
         assert (await person.types("task", "edit", "lexer", "--title", "Scan it")).exit_code == 0
         submit_in_repository(person, tmp_path, monkeypatch)
         done = await person.types("task", "reject", "parser", "Not yet", "--comment", "parser.py:2:Why?")
-        assert done.exit_code == 1 and "put your comments into the reason" in done.stderr, done.output
+        assert done.exit_code == 1 and OLD_STATECHART_MESSAGE in done.stderr, done.output

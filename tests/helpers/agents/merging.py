@@ -9,11 +9,11 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 from chaos.workload import steer
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merger import Merger
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.local_cluster.home import find_repository_home
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Outcome
@@ -32,11 +32,11 @@ class Later(SystemClock):
         return super().monotonic() + self.ahead
 
 
-class Told(MergerBoardWithMemoryFallback):
+class Told(PolicyAdoptingBoard):
     """A board whose news come from the test."""
 
     def __init__(self, client: Client) -> None:
-        super().__init__(client, PROJECT, SystemClock())
+        super().__init__(client, PROJECT)
         self.news: asyncio.Queue[None] = asyncio.Queue()
 
     async def changes(self, *but: str) -> AsyncIterator[None]:

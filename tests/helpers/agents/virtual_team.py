@@ -14,17 +14,15 @@ from chaos.simulation.agents.merge_repository import PERSON, FakeMergeRepository
 from chaos.simulation.agents.repository import Clone
 from chaos.simulation.virtual_time import NodeClock, VirtualLoop
 from chaos.workload import steer
-from chaos.workload.solo import Solo
 from cluster.agents.checks.result import CheckResult, CheckStatus
-from cluster.agents.compatibility.merger_board import MergerBoardWithMemoryFallback
 from cluster.agents.forges.address import derive_forge_address
 from cluster.agents.forges.registry import create_forge_client
 from cluster.agents.git.branches import format_rework_branch_name, format_task_branch_name
 from cluster.agents.interfaces import ShellAccess
 from cluster.agents.merger import Merger
 from cluster.agents.policy.commits.delivery_trailer import parse_delivery_trailer
+from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.workers import prompts
-from cluster.config import packaged_chart
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Accepted, Board, Client, Key
 from swoosh.client.tasks import Report
@@ -33,7 +31,6 @@ from swoosh.problem_codes import ProblemCode
 from swoosh.state import Delivery, MergeQueue, TaskRules
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.worker_world import PROJECT, World, _Wire
-from tests.helpers.core.charts import released_chart
 from tests.helpers.standins.forge_servers.github import GitHubServer
 
 
@@ -65,10 +62,8 @@ def story(function):
 class _World(World):
     """Tells of each accepted step."""
 
-    def __init__(self, clock, chart):
+    def __init__(self, clock):
         super().__init__()
-        if chart:
-            self.solo = Solo(released_chart(chart), settings={"window_source": "always_open"})
         steer.drive(self.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
         self.busy = False
         self.clock = clock
@@ -140,7 +135,7 @@ class Helper:
             derive_forge_address(server.kind, server.remote, server.api), token, team.clock, send
         )
         plain = _Board(team.world, "pam", self._call)
-        board = MergerBoardWithMemoryFallback(plain.client, PROJECT, team.clock)
+        board = PolicyAdoptingBoard(plain.client, PROJECT)
         board.changes, repository = plain.changes, FakeMergeRepository(clone, self._call, check)
         how = {"forge": forge, "delivery": delivery} if has_token else {}
         self.merger = Merger(board, repository, team.clock, self.said.append, **how)
@@ -164,9 +159,9 @@ async def _nothing(_):
 class VirtualTeam:
     """A project at a forge. Its checks take ``check_seconds``, and fail if ``fails(files, rules)``."""
 
-    def __init__(self, server=GitHubServer, chart=None):
+    def __init__(self, server=GitHubServer):
         self.clock = NodeClock(asyncio.get_running_loop(), lambda callback: callback())
-        self.world = _World(self.clock, chart)
+        self.world = _World(self.clock)
         self.objects = GitObjects()
         self.helpers = []
         self.check_seconds = 1.0
@@ -182,11 +177,6 @@ class VirtualTeam:
         sure(await self.operator.add([{"id": name, "title": f"Write {name}"} for name in names]))
         if delivery:
             sure(await self.operator.set_delivery(delivery))
-
-    def upgrade(self):
-        build = self.world.solo.machine.build = packaged_chart()
-        inputs = {"chart_hash": build.hash, "version": build.version, "supported_by": ["n1", "n2", "n3"]}
-        assert self.world.solo.propose("CHART_ACTIVATED", inputs).index
 
     def machine(self):
         return Clone(self.objects, self.branches, len(self.helpers))
@@ -249,8 +239,7 @@ class VirtualTeam:
         commit = objects.write_commit(files, [head, base] if pushed else [base], "claude", name, dated=True)
         branch = format_rework_branch_name(name) if is_rework else format_task_branch_name(name)
         self.branches[branch] = commit
-        is_old = self.world.solo.chart.version == "4"
-        report = None if is_old else Report(task.claims, base, messages=task.messages_sent)
+        report = Report(task.claims, base, messages=task.messages_sent)
         outcome = await self.worker.done(name, commit=commit, branch=branch, note="I wrote it.", report=report)
         return isinstance(outcome, Accepted)
 

@@ -56,7 +56,6 @@ class World(SystemClock):
         said: the messages of the workers.
         sent: every proposal a worker sent.
         forbidden: what the nodes' policy allows in no proposal.
-        unknown_fields: those of the board that the node does not send, like one of an earlier release.
     """
 
     def __init__(self, *, windows: str = "always_open") -> None:
@@ -65,7 +64,6 @@ class World(SystemClock):
         self.said: list[str] = []
         self.sent: list[dict[str, Any]] = []
         self.busy = True
-        self.unknown_fields: tuple[str, ...] = ()
         self.forbidden = "\0"
         self.policy = BUILT_IN
         self.versions = BoardVersionCache()
@@ -171,8 +169,7 @@ class World(SystemClock):
             pieces = board.encode_board_excerpt(
                 snapshot, project, query.get("tasks", "").split(","), int(query["each"]), node
             )
-        body = json.loads(b"".join(pieces))
-        return 200, {name: value for name, value in body.items() if name not in self.unknown_fields}
+        return 200, json.loads(b"".join(pieces))
 
     def _state(self, project: str, asked: str) -> dict[str, Any]:
         """The regions asked for, as a node serves them, or all."""

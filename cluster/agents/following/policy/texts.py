@@ -99,14 +99,6 @@ def build_rebuild_request_warning(target: TargetBranchState) -> Problem:
     return _build_outdated_target_warning(target, "because other people may use it", advice)
 
 
-def build_upgrade_needed_warning(target: TargetBranchState) -> Problem:
-    """Return the warning that the cluster's statechart is too old to record a rebuild."""
-    advice = (
-        f"Upgrade the cluster, or discard the work that you have not taken: `swoosh target reset {target.base_tip}`"
-    )
-    return _build_outdated_target_warning(target, "because that needs statechart 6", advice)
-
-
 def _build_outdated_target_warning(target: TargetBranchState, reason: str, advice: str, output: str = "") -> Problem:
     text = (
         f"{target.branch} is not rebuilt on {target.rules.base}, {reason}. Agents go on with the old history, and "

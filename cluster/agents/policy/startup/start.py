@@ -247,8 +247,7 @@ def build_rule_update_steps(
     """Build the steps that store the ``wanted`` rules on the board.
 
     ``before`` holds the rules from which ``wanted`` was derived, and ``now`` holds the board's current rules. The two
-    may differ, because the trial run in between can take minutes. Steps that an older statechart would refuse come
-    first, so that a refused start changes nothing.
+    may differ, because the trial run in between can take minutes.
     """
     if not rights.may_merge:
         return []

@@ -1,0 +1,24 @@
+"""Checks that the cluster's active statechart is one that the agent layer can work with.
+
+A program checks this once, before it changes anything. Drivers then send each step in one form only.
+"""
+
+from __future__ import annotations
+
+from cluster.common.refusals import OLD_STATECHART_MESSAGE
+from swoosh.client import Client, ClientError
+from swoosh.proposal import CLUSTER
+
+OLDEST_SUPPORTED_STATECHART = 12
+"""Is the statechart of the last release, which stays active during a rolling upgrade."""
+
+
+class StatechartTooOld(ClientError):
+    """Signals that an admin must activate a newer statechart first."""
+
+
+async def require_supported_statechart(client: Client) -> None:
+    """Raise ``StatechartTooOld`` unless the active statechart is supported. Also raise the errors of a read."""
+    state = await client.state(CLUSTER, projection=["Chart"])
+    if state and int(state.projection["Chart"]["Version"]) < OLDEST_SUPPORTED_STATECHART:
+        raise StatechartTooOld(OLD_STATECHART_MESSAGE)
