@@ -210,6 +210,7 @@ PLACES = (
         homes=(
             "swoosh/text.py",
             "swoosh/client/proxies.py",
+            "swoosh/client/tls.py",
             "cluster/config/reader.py",
             "cluster/config/process.py",
             "cluster/cli/common/known_clusters.py",
@@ -233,6 +234,12 @@ PLACES = (
         names=r"jwt\.(?:Py\w+|decode\w*|algorithms|exceptions|api_\w+)",
         homes=("cluster/security/bearer_tokens.py",),
         advice="ask callers.who, which judges times by the clock it is handed",
+    ),
+    Place(
+        thing="a TLS context",
+        names=r"ssl\.(?:create_default_context|PROTOCOL_TLS_CLIENT)",
+        homes=("swoosh/client/tls.py", "cluster/security/tls.py"),
+        advice="call swoosh.client.tls, which accepts the certificates that curl accepts",
     ),
     Place(
         thing="outbound HTTP",
@@ -586,6 +593,7 @@ def planted(text: str) -> Source:
         ("PySyncObj", "import pysyncobj.syncobj"),
         ("environment and configuration files", "import os\nhome = os.environ['HOME']"),
         ("outbound HTTP", "import aiohttp\nhttp = aiohttp.ClientSession()"),
+        ("a TLS context", "import ssl\ncontext = ssl.create_default_context()"),
         ("metrics", "from prometheus_client import Counter"),
         ("locks", "import asyncio\nlock = asyncio.Lock()"),
         ("threads", "async def f(self): await self.loop.run_in_executor(None, print)"),

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import ssl
 import time
 from collections.abc import Callable
 from contextlib import closing, suppress
@@ -29,6 +28,7 @@ from cluster.directory.preparation import prepare_directory
 from cluster.directory.revisions import check_applied_revisions
 from cluster.runtime.children import PACKAGE_ROOT, build_swoosh_command
 from cluster.runtime.clock import SystemClock
+from swoosh.client.tls import build_client_context
 
 
 class PlainPlatform:
@@ -108,7 +108,7 @@ class PlainPlatform:
         certificate = self._certificates[name]
         address = (LOOPBACK, self.ports[name])
         connection = (
-            HTTPSConnection(*address, timeout=20, context=ssl.create_default_context(cafile=certificate))
+            HTTPSConnection(*address, timeout=20, context=build_client_context(certificate))
             if certificate
             else HTTPConnection(*address, timeout=20)
         )

@@ -28,6 +28,7 @@ from cluster.from_whoosh.simulated_records import (
 from cluster.runtime.clock import Clock, SystemClock
 from cluster.runtime.together import cancel_and_wait
 from cluster.standins.serving import add_control_routes, serve_until_stopped
+from swoosh.client.tls import get_default_context
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 
 InjectedFault = Literal["lost", "extra", "changed", "late", "reordered"]
@@ -274,7 +275,8 @@ def _convert_issue_to_write_request(body: dict[str, Any]) -> WhooshWriteRequest 
 async def _poll_gitea_forever(records: WhooshDatabase, url: str, clock: Clock) -> None:
     """Read the newest open issues of the repository at ``url`` in Gitea's API, periodically and until cancelled."""
     timeout = aiohttp.ClientTimeout(total=POLL_INTERVAL_SECONDS)
-    async with aiohttp.ClientSession(timeout=timeout, raise_for_status=True) as session:
+    connector = aiohttp.TCPConnector(ssl=get_default_context())
+    async with aiohttp.ClientSession(connector=connector, timeout=timeout, raise_for_status=True) as session:
         while True:
             try:
                 repository = await (await session.get(url)).json()
@@ -318,7 +320,9 @@ async def _offer_open_roles_forever(records: WhooshDatabase, clock: Clock) -> No
 
     Every agent that has registered an endpoint gets the offers.
     """
-    async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=ROLE_OFFER_INTERVAL_SECONDS)) as session:
+    timeout = aiohttp.ClientTimeout(total=ROLE_OFFER_INTERVAL_SECONDS)
+    connector = aiohttp.TCPConnector(ssl=get_default_context())
+    async with aiohttp.ClientSession(connector=connector, timeout=timeout) as session:
         while True:
             await clock.sleep(ROLE_OFFER_INTERVAL_SECONDS)
             agents = records.query_rows("SELECT said FROM agents")

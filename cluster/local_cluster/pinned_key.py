@@ -24,7 +24,7 @@ from cluster.runtime.durable import replace_file_atomically
 from cluster.runtime.paths import exists
 from cluster.security import certificates
 from cluster.security.secret_files import write_private_file
-from swoosh.client import pins
+from swoosh.client import pins, tls
 
 CERTIFICATE = "tls.crt"
 KEY = "tls.key"
@@ -115,7 +115,7 @@ async def _shake_hands(endpoint: str, context: ssl.SSLContext, clock: Clock) -> 
 async def probe_server_key(endpoint: str, pin: str, clock: Clock) -> PresentedTlsKey:
     """Perform a TLS handshake with the server, and return which key it presents. Send no request."""
     try:
-        await _shake_hands(endpoint, pins.build_pinned_ssl_context(pin), clock)
+        await _shake_hands(endpoint, tls.build_pinned_context(pin), clock)
     except pins.PinMismatchError:
         return PresentedTlsKey.ANOTHER_KEY
     except OSError, UnicodeError:
@@ -130,7 +130,7 @@ async def strip_pin_if_certificate_is_trusted(endpoint: str, clock: Clock) -> st
     """
     if (pin := pins.extract_pin(endpoint)) and await probe_server_key(endpoint, pin, clock) is PresentedTlsKey.THE_KEY:
         with suppress(OSError):
-            await _shake_hands(endpoint, ssl.create_default_context(), clock)
+            await _shake_hands(endpoint, tls.get_default_context(), clock)
             return pins.strip_pin(endpoint)
     return endpoint
 

@@ -52,6 +52,7 @@ from cluster.security.tls import (
 from swoosh.client import dns, transport
 from swoosh.client.proxies import is_proxy_exception
 from swoosh.client.retry import parse_retry_after
+from swoosh.client.tls import build_client_context, get_default_context
 from swoosh.client.transport import (
     describe_certificate_error,
     describe_request_error,
@@ -521,13 +522,13 @@ class OutboundHttpTransport:
     ended.
     """
 
-    def __init__(
-        self, *, proxy: str = "", no_proxy: Collection[str] = (), context: ssl.SSLContext | None = None
-    ) -> None:
+    def __init__(self, *, proxy: str = "", no_proxy: Collection[str] = (), authorities: str = "") -> None:
         """Create the client in a running event loop.
 
-        ``context`` holds the trusted authorities, which are those of the machine by default.
+        ``authorities`` is a file with the trusted authorities, which are those of the machine by default.
         """
+        context = build_client_context(authorities) if authorities else get_default_context()
+        self._authorities = authorities
         self._proxy = proxy
         self._no_proxy = no_proxy
         self._session = _create_client_session(context, CONNECTIONS_PER_SYSTEM)
@@ -567,7 +568,7 @@ class OutboundHttpTransport:
 
         Raise ``RequestNotSent`` or ``ResponseLost`` if there is no response.
         """
-        with translate_aiohttp_errors(url):
+        with translate_aiohttp_errors(url, self._authorities):
             return await self._passing_on.request(
                 *(method, url),
                 data=body or None,
@@ -580,7 +581,7 @@ class OutboundHttpTransport:
 
     async def open_websocket(self, url: str, headers: Iterable[tuple[str, str]]) -> aiohttp.ClientWebSocketResponse:
         """Open a WebSocket to an outside system. Raise ``RequestNotSent`` or ``ResponseLost`` if that fails."""
-        with translate_aiohttp_errors(url):
+        with translate_aiohttp_errors(url, self._authorities):
             return await self._passing_on.ws_connect(url, headers=list(headers), proxy=self._select_proxy(url))
 
     async def close(self) -> None:
@@ -589,14 +590,14 @@ class OutboundHttpTransport:
         await self._passing_on.close()
 
 
-def _create_client_session(context: ssl.SSLContext | None, per_host: int) -> aiohttp.ClientSession:
+def _create_client_session(context: ssl.SSLContext, per_host: int) -> aiohttp.ClientSession:
     """Create an HTTP session with at most ``per_host`` connections to each address, where 0 means unlimited.
 
     The total number of connections is not limited.
     """
     return aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(
-            ssl=context or True,
+            ssl=context,
             resolver=dns.build_dns_resolver(),
             ttl_dns_cache=dns.CACHE_SECONDS,
             limit=0,

@@ -6,7 +6,6 @@ providers (cluster/providers/system.py).
 
 from __future__ import annotations
 
-import ssl
 from collections.abc import Callable, Collection, Iterator
 
 from cluster.config import NodeConfig
@@ -56,9 +55,8 @@ def list_configured_addresses(config: NodeConfig) -> list[str]:
 
 def open_outbound_http_client(config: NodeConfig) -> OutboundHttpTransport:
     """Open the HTTP client that carries all requests to outside systems. This needs a running event loop."""
-    authorities = config.outbound.authorities
-    context = ssl.create_default_context(cafile=authorities) if authorities else None
-    return OutboundHttpTransport(proxy=config.outbound.proxy, no_proxy=config.outbound.no_proxy, context=context)
+    outbound = config.outbound
+    return OutboundHttpTransport(proxy=outbound.proxy, no_proxy=outbound.no_proxy, authorities=outbound.authorities)
 
 
 def create_providers(

@@ -37,6 +37,7 @@ from cluster.providers.broker import BrokerConnection, BrokerCredentials, Broker
 from cluster.runtime.clock import SystemClock, wait_for_future_or_deadline
 from cluster.security.tls import load_certificate_and_key
 from swoosh.client import dns
+from swoosh.client.tls import build_client_context, get_default_context
 
 CONNECT_STEP_TIMEOUT_SECONDS = 2
 """Each step of connecting to a NATS broker may take this many seconds.
@@ -175,6 +176,11 @@ class _RestrictedNatsClient(Client):
         super().__init__()
         self._encrypted = encrypted
 
+    @property
+    def ssl_context(self) -> ssl.SSLContext:
+        """Return the context for TLS, which a broker may also demand although its address begins with `nats://`."""
+        return self.options.get("tls") or get_default_context()
+
     async def _connect_to_server(self, s: Srv) -> None:
         """Connect to the first of the server's addresses that responds. TLS still verifies the server's name."""
         *others, last = (
@@ -252,7 +258,7 @@ def _make_nonce_signer(key: Ed25519PrivateKey) -> Any:
 
 
 def _create_tls_context(access: BrokerCredentials) -> ssl.SSLContext:
-    context = ssl.create_default_context(cafile=access.authorities or None)
+    context = build_client_context(access.authorities or None)
     if access.certificate:
         load_certificate_and_key(context, Path(access.certificate).read_bytes(), access.certificate_key.encode())
     return context

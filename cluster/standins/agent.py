@@ -29,6 +29,7 @@ from cluster.runtime.clock import Clock, SystemClock
 from cluster.standins.serving import open_listening_socket, serve_until_stopped
 from swoosh.client.dns import build_dns_resolver
 from swoosh.client.retry import parse_retry_after
+from swoosh.client.tls import get_default_context
 from swoosh.client.transport import build_http_reply
 
 DEFAULT_CAPABILITIES = ("backend", "golang", "api", "coordination")
@@ -167,7 +168,7 @@ class CoordinatorClient:
         self._url = coordinator.url.rstrip("/")
         bearer = {"Authorization": f"Bearer {coordinator.token}"} if coordinator.token else {}
         timeout = aiohttp.ClientTimeout(total=habits.patience)
-        connector = aiohttp.TCPConnector(resolver=build_dns_resolver())
+        connector = aiohttp.TCPConnector(ssl=get_default_context(), resolver=build_dns_resolver())
         self._session = aiohttp.ClientSession(connector=connector, headers=REQUEST_HEADERS | bearer, timeout=timeout)
 
     async def post(self, path: str, document: Mapping[str, Any]) -> CoordinatorResponse | None:

@@ -20,6 +20,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from urllib.parse import urlsplit
 
 import structlog
+import urllib3.util.ssl_
 from opentelemetry.context import Context
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 from opentelemetry.sdk.resources import Resource
@@ -32,7 +33,7 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 from cluster.runtime.clock import Clock
 from cluster.telemetry.trace_parents import TraceParents
 from swoosh import proposal
-from swoosh.client import dns
+from swoosh.client import dns, tls
 from swoosh.entry import Item, ProposalItem, SignedBatchItem
 from swoosh.hashing import HASH_PREFIX
 from swoosh.machine import Applied
@@ -138,6 +139,7 @@ def create_otlp_exporter(url: str) -> SpanExporter:
 
     Variables such as OTEL_EXPORTER_OTLP_HEADERS add further settings.
     """
+    tls.relax_contexts_of(urllib3.util.ssl_)
     return _CollectorExporter(url)
 
 

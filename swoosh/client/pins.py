@@ -13,7 +13,6 @@ from __future__ import annotations
 import base64
 import re
 import ssl
-from functools import cache
 
 _PINNED_URL_PATTERN = re.compile(r"https://(sha256-[\w-]{43})@", re.ASCII)
 
@@ -54,24 +53,8 @@ def add_pin(url: str, pin: str) -> str:
     return f"https://{pin}@{strip_pin(url).partition('://')[2]}"
 
 
-@cache
-def build_pinned_ssl_context(pin: str) -> ssl.SSLContext:
-    """Build an SSL context whose handshakes raise ``PinMismatchError`` unless the server has the pinned key."""
-
-    class Pinned(ssl.SSLObject):
-        def do_handshake(self) -> None:
-            super().do_handshake()  # it proves that the server has the key of its certificate
-            if _compute_certificate_pin(self.getpeercert(binary_form=True) or b"") != pin:
-                raise PinMismatchError
-
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    context.sslobject_class = Pinned
-    return context
-
-
-def _compute_certificate_pin(certificate: bytes) -> str | None:
+def compute_certificate_pin(certificate: bytes) -> str | None:
+    """Compute the pin of the key in a DER-encoded certificate. Return None if the certificate cannot be read."""
     from cryptography import x509
     from cryptography.exceptions import UnsupportedAlgorithm
     from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat

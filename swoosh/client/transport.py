@@ -21,7 +21,7 @@ from io import BytesIO
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from urllib.parse import urlsplit
 
-from swoosh.client import pins
+from swoosh.client import pins, tls
 from swoosh.client.dns import CACHE_SECONDS, add_lookup_problem, build_dns_resolver, describe_lookup_error, resolve_host
 from swoosh.client.proxies import PROXY_VARIABLE, add_proxy_advice, find_cluster_proxy
 from swoosh.errors import PicklableError
@@ -38,8 +38,6 @@ CLUSTER_HEADER = "x-swoosh-cluster"
 NODE_HEADER = "x-swoosh-node"
 _PROXY_ADVICE = f"check {PROXY_VARIABLE}, and the proxy's address and password"
 _REDIRECT_TO_GET_STATUSES = (301, 302, 303)
-_X509_NOT_VALID_NOW, _X509_OTHER_NAME = (9, 10), (62, 64)
-"""OpenSSL's codes for a certificate that is not yet valid or has expired, and for one of another host or address."""
 objects_inherited_from_parent: list[object] = []
 """Keeps references to the connections and event loops that a forked process has inherited.
 
@@ -170,17 +168,6 @@ def describe_certificate_error(error: aiohttp.ClientConnectorCertificateError) -
     return f"its certificate is not trusted: {why.removesuffix('.')}"
 
 
-def _suggest_certificate_fix(error: aiohttp.ClientConnectorCertificateError) -> str:
-    if isinstance(error.certificate_error, pins.PinMismatchError):
-        return "check the address, or ask whoever runs the cluster for its present one"
-    code = getattr(error.certificate_error, "verify_code", None)
-    if code in _X509_NOT_VALID_NOW:
-        return "renew it, or correct this machine's clock"
-    if code in _X509_OTHER_NAME:
-        return "use an address that the certificate names"
-    return "if your own authority has issued it, set SSL_CERT_FILE to that authority's certificate"
-
-
 def format_server_address(url: str) -> str:
     """Return ``url`` without its pin, path and query, to name the server in an error message."""
     scheme, separator, rest = pins.strip_pin(url).partition("://")
@@ -188,8 +175,11 @@ def format_server_address(url: str) -> str:
 
 
 @contextmanager
-def translate_aiohttp_errors(url: str) -> Iterator[None]:
-    """Convert aiohttp's exceptions to ``RequestNotSent`` or ``ResponseLost``, and keep them as the cause."""
+def translate_aiohttp_errors(url: str, authorities: tls.AuthoritiesFile | None = None) -> Iterator[None]:
+    """Convert aiohttp's exceptions to ``RequestNotSent`` or ``ResponseLost``, and keep them as the cause.
+
+    ``authorities`` is the file of trusted authorities, if the request was sent with one.
+    """
     import aiohttp
 
     def explain(problem: str) -> str:
@@ -199,9 +189,8 @@ def translate_aiohttp_errors(url: str) -> Iterator[None]:
     try:
         yield
     except aiohttp.ClientConnectorCertificateError as error:
-        raise RequestNotSent(
-            f"{url}: {describe_certificate_error(error)}; {_suggest_certificate_fix(error)}"
-        ) from error
+        advice = tls.suggest_certificate_fix(error.certificate_error, authorities)
+        raise RequestNotSent(f"{url}: {describe_certificate_error(error)}; {advice}") from error
     except aiohttp.ClientConnectorSSLError as error:
         why = getattr(error.os_error, "reason", None) or "no reason given"
         raise RequestNotSent(f"{url}: the TLS handshake failed ({why}); does this port speak plain HTTP?") from error
@@ -219,12 +208,14 @@ def translate_aiohttp_errors(url: str) -> Iterator[None]:
 
 
 @contextmanager
-def _translate_errors_of_route(url: str, proxy: str | None) -> Iterator[None]:
+def _translate_errors_of_route(
+    url: str, proxy: str | None, authorities: tls.AuthoritiesFile | None = None
+) -> Iterator[None]:
     """Convert errors as `translate_aiohttp_errors` does, and name a proxy that has failed, or that was not used."""
     import aiohttp
 
     try:
-        with translate_aiohttp_errors(url):
+        with translate_aiohttp_errors(url, authorities):
             yield
     except (RequestNotSent, ResponseLost) as error:
         match error.__cause__:
@@ -297,15 +288,10 @@ async def _resolve_server(server: str, timeout: float) -> float:
     return max(deadline - time.monotonic(), min(timeout, 0.01))  # to aiohttp, 0 means no limit
 
 
-def _strip_pin_and_select_tls_setting(
-    url: str, usual: ssl.SSLContext | bool = True
-) -> tuple[str, ssl.SSLContext | bool]:
-    """Return ``url`` without its key pin, and the TLS setting that aiohttp should use for it.
-
-    If the URL has a pin, the setting verifies the server's key against the pin. Otherwise the setting is ``usual``.
-    """
+def _strip_pin_and_select_context(url: str, usual: ssl.SSLContext) -> tuple[str, ssl.SSLContext]:
+    """Return ``url`` without its key pin, and a context that verifies the pin. Without a pin, that is ``usual``."""
     pin = pins.extract_pin(url)
-    return pins.strip_pin(url), usual if pin is None else pins.build_pinned_ssl_context(pin)
+    return pins.strip_pin(url), usual if pin is None else tls.build_pinned_context(pin)
 
 
 class HttpTransport:
@@ -320,7 +306,8 @@ class HttpTransport:
     ) -> None:
         self._bearer = bearer
         self._proxy = proxy
-        self._tls: ssl.SSLContext | bool = True if ca_file is None else ssl.create_default_context(cafile=ca_file)
+        self._authorities = ca_file
+        self._context = tls.get_default_context() if ca_file is None else tls.build_client_context(ca_file)
         self._process = os.getpid()
         self._session: _Sessions | None = None
         self._sessions: AsyncGenerator[_Sessions] | None = None
@@ -336,10 +323,10 @@ class HttpTransport:
             timeout = await _resolve_server(server, timeout)
             self._resolved_servers.add(server)
         limits = aiohttp.ClientTimeout(total=timeout, sock_connect=min(timeout, CONNECT_TIMEOUT_SECONDS))
-        url, tls = _strip_pin_and_select_tls_setting(url, self._tls)
-        with _translate_errors_of_route(url, proxy):
+        url, context = _strip_pin_and_select_context(url, self._context)
+        with _translate_errors_of_route(url, proxy, self._authorities):
             async with (await self._ensure_session(url)).request(
-                method, url, headers=self._add_token(headers), data=body, timeout=limits, ssl=tls, proxy=proxy
+                method, url, headers=self._add_token(headers), data=body, timeout=limits, ssl=context, proxy=proxy
             ) as answer:
                 _raise_if_proxy_refused(url, answer, proxy)
                 if answer.method != method:  # aiohttp follows 301 and 302 with a GET, which proposes nothing
@@ -352,12 +339,12 @@ class HttpTransport:
         import aiohttp
 
         limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=idle)
-        url, tls = _strip_pin_and_select_tls_setting(url, self._tls)
+        url, context = _strip_pin_and_select_context(url, self._context)
         proxy = find_cluster_proxy(url, self._proxy)
         cluster_id = headers.get(CLUSTER_HEADER)
-        with _translate_errors_of_route(url, proxy):
+        with _translate_errors_of_route(url, proxy, self._authorities):
             async with (await self._ensure_session(url)).get(
-                url, headers=self._add_token(headers), timeout=limits, ssl=tls, proxy=proxy
+                url, headers=self._add_token(headers), timeout=limits, ssl=context, proxy=proxy
             ) as answer:
                 _raise_if_proxy_refused(url, answer, proxy)
                 is_stream = answer.content_type == "text/event-stream" or names_node(answer.headers)
@@ -432,7 +419,7 @@ class ProxyUpstream:
 
         limits = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_SECONDS, sock_read=idle)
         data = BytesIO(body) if body else None
-        url, tls = _strip_pin_and_select_tls_setting(url)
+        url, context = _strip_pin_and_select_context(url, tls.get_default_context())
         proxy = find_cluster_proxy(url)
         with _translate_errors_of_route(url, proxy):
             answer = await self._sessions.select(url).request(
@@ -442,7 +429,7 @@ class ProxyUpstream:
                 data=data,
                 timeout=limits,
                 allow_redirects=False,
-                ssl=tls,
+                ssl=context,
                 proxy=proxy,
             )
         _raise_if_proxy_refused(url, answer, proxy)

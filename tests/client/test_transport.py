@@ -53,7 +53,8 @@ async def test_a_closed_port_means_not_sent(transport: HttpTransport) -> None:
         (True, 1, "other", "its certificate is not trusted: Hostname mismatch.*; use an address that the certificate"),
     ],
 )
-async def test_a_certificate_that_is_not_trusted_is_called_that(is_trusted, days, name, said):
+async def test_a_certificate_that_is_not_trusted_is_called_that(is_trusted, days, name, said, monkeypatch):
+    monkeypatch.delenv("SSL_CERT_FILE", raising=False)
     now = datetime.now(UTC)
     since = now - timedelta(days=2)
     authority = certificates.create_certificate_authority("c", not_before=since, not_after=now + timedelta(days=1))

@@ -22,6 +22,7 @@ from chaos.live.outside import NatsServer
 from cluster.network.outbound import UnreachableError
 from cluster.providers.broker import BrokerCredentials
 from cluster.providers.nats import NatsBroker
+from tests.helpers.common.caller_tls import Authority
 from tests.helpers.needs import needs
 from tests.helpers.node.backbeat_node import BEATS
 from tests.helpers.standins.name_server import serve_names
@@ -104,6 +105,17 @@ async def connect(url: str, login: str = "", *more: object, **how: Any) -> None:
     line = await NatsBroker(BrokerCredentials(login, *more, **how)).connect(url, (BEATS,), lambda data: None)  # type: ignore[arg-type]
     assert line.disconnect_reason is None
     await line.close()
+
+
+@pytest.mark.parametrize("scheme", ["tls", "nats"])
+async def test_an_authority_without_a_key_usage_is_accepted(serve, tmp_path, monkeypatch, scheme):
+    authority = Authority(tmp_path / "office", is_plain=True)
+    authority.issue()
+    server = serve(f'tls {{ cert_file: "{authority.certificate}", key_file: "{authority.key}" }}')
+    with pytest.raises(UnreachableError, match="CERTIFICATE_VERIFY_FAILED"):
+        await connect(f"{scheme}://{server.address}")
+    monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
+    await connect(f"{scheme}://{server.address}")
 
 
 async def test_a_connection_works_with_mutual_tls_and_a_password(serve: Serve, tmp_path: Path) -> None:

@@ -6,14 +6,12 @@ Requests are rare, so each has its own connection, and there is nothing to close
 
 from __future__ import annotations
 
-import os
-import ssl
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
-from functools import cache
 
 from swoosh.client.dns import build_dns_resolver
 from swoosh.client.proxies import find_environment_proxy
+from swoosh.client.tls import get_default_context, suggest_certificate_fix
 from swoosh.client.transport import HttpReply, build_http_reply
 
 REQUEST_SECONDS = 30.0
@@ -59,11 +57,10 @@ async def send_forge_request(request: ForgeRequest) -> HttpReply:
     """
     import aiohttp
 
-    authorities = _make_ssl_context(os.environ.get("SSL_CERT_FILE")) if request.url.startswith("https:") else True
     try:
         async with (
             aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(ssl=authorities, resolver=build_dns_resolver()),
+                connector=aiohttp.TCPConnector(ssl=get_default_context(), resolver=build_dns_resolver()),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 timeout=aiohttp.ClientTimeout(total=REQUEST_SECONDS, sock_connect=CONNECT_SECONDS),
             ) as session,
@@ -92,18 +89,6 @@ async def send_forge_request(request: ForgeRequest) -> HttpReply:
         raise NoForgeResponse(_explain_connection_error(error)) from None
 
 
-@cache
-def _make_ssl_context(file: str | None) -> ssl.SSLContext:
-    """Return a TLS context that trusts the machine's certificate authorities, and those in ``file``."""
-    context = ssl.create_default_context()
-    if file:
-        try:
-            context.load_verify_locations(file)
-        except OSError:
-            raise NoForgeResponse(f"cannot be verified: {file} has no certificates. Correct SSL_CERT_FILE.") from None
-    return context
-
-
 def _explain_connection_error(error: Exception) -> str:
     """Describe a connection ``error`` as the message for ``NoForgeResponse``.
 
@@ -114,7 +99,8 @@ def _explain_connection_error(error: Exception) -> str:
     match error:
         case aiohttp.ClientConnectorCertificateError():
             reason = getattr(error.certificate_error, "verify_message", "it cannot be verified")
-            return f"has a certificate that is not trusted ({reason}). Set SSL_CERT_FILE to the file of its authority."
+            advice = suggest_certificate_fix(error.certificate_error)
+            return f"has a certificate that is not trusted ({reason}); {advice}."
         case aiohttp.ClientSSLError():
             return "does not accept a TLS connection. If it serves plain HTTP, give that address with --forge-api."
         case aiohttp.ClientHttpProxyError():

@@ -11,6 +11,7 @@ import json
 import logging
 import os
 import re
+import ssl
 import sys
 import tempfile
 from collections.abc import Iterator
@@ -19,6 +20,9 @@ from pathlib import Path
 
 import apprise
 import certifi
+import urllib3.util.ssl_
+
+from swoosh.client import tls
 
 _FAILED_LOOKUP_PATTERN = re.compile(
     r"Socket Exception.*(?:NameResolutionError|failure in name resolution|service not known|servname provided)"
@@ -49,16 +53,25 @@ def send_with_apprise(url: str, title: str, body: str, kind: str) -> str | None:
     logs = list(result.logs())
     if any(_FAILED_LOOKUP_PATTERN.match(each.message) for each in logs):
         return "the DNS lookup of its server failed; check the name and the name servers"
-    if any("CERTIFICATE_VERIFY_FAILED" in each.message for each in logs):
-        return "its server's certificate is not trusted; set SSL_CERT_FILE to a readable file with its authority"
+    if refusal := next((each.message for each in logs if "CERTIFICATE_VERIFY_FAILED" in each.message), None):
+        return f"its server's certificate is not trusted; {_suggest_certificate_fix(refusal)}"
     warnings = (each.message for each in logs if each.level in ("WARNING", "ERROR", "CRITICAL"))
     return next(warnings, "it gave no reason")
+
+
+def _suggest_certificate_fix(message: str) -> str:
+    """Say what to do about a refused certificate. Apprise passes on only the text of OpenSSL's error."""
+    if "has expired" in message or "is not yet valid" in message:
+        return tls.VALIDITY_ADVICE
+    if "mismatch" in message:
+        return tls.NAME_ADVICE
+    return tls.suggest_naming_authority()
 
 
 @contextmanager
 def _trust_own_authorities() -> Iterator[None]:
     """Trust the authorities in SSL_CERT_FILE beside the usual ones. By itself, apprise ignores that variable."""
-    if not (own := os.environ.get("SSL_CERT_FILE")):
+    if not (own := os.environ.get(tls.AUTHORITIES_VARIABLE)):
         yield
         return
     usual = os.environ.get("REQUESTS_CA_BUNDLE") or os.environ.get("CURL_CA_BUNDLE") or certifi.where()
@@ -71,6 +84,8 @@ def _trust_own_authorities() -> Iterator[None]:
 
 if __name__ == "__main__":
     request = json.load(sys.stdin)
+    tls.relax_contexts_of(urllib3.util.ssl_)
+    tls.relax_contexts_of(ssl)  # for mail and other protocols than HTTP
     with _trust_own_authorities():
         failure = find_url_error(request["check"]) if "check" in request else send_with_apprise(**request)
     if failure:

@@ -405,10 +405,11 @@ async def test_a_private_authority_is_trusted_once_it_is_named(tmp_path, monkeyp
     await server.start_server(ssl=context)
     try:
         request = ForgeRequest("GET", str(server.make_url("/")), {})
-        with pytest.raises(NoForgeResponse, match=r"not trusted \(self.signed certificate\)\. Set SSL_CERT_FILE"):
+        monkeypatch.delenv("SSL_CERT_FILE", raising=False)
+        with pytest.raises(NoForgeResponse, match=r"not trusted \(self.signed certificate\); .* set SSL_CERT_FILE"):
             await transport.send_forge_request(request)
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "missing.pem"))
-        with pytest.raises(NoForgeResponse, match="Correct SSL_CERT_FILE"):
+        with pytest.raises(NoForgeResponse, match="correct SSL_CERT_FILE"):
             await transport.send_forge_request(request)
         monkeypatch.setenv("SSL_CERT_FILE", str(certificate))
         assert (await transport.send_forge_request(request)).body == b"Welcome"

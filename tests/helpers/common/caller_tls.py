@@ -19,19 +19,21 @@ from swoosh.client import pins
 class Authority:
     """Its files are in `folder`: `authority.crt`, and the newest `tls.crt` and `tls.key`."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, *, is_plain=False):
+        """A plain authority names no key usage, like one that `openssl req -x509` makes."""
         folder.mkdir(exist_ok=True)
         self.file, self.certificate, self.key = (folder / name for name in ("authority.crt", "tls.crt", "tls.key"))
         self._key = ec.generate_private_key(ec.SECP256R1())
-        signs = x509.KeyUsage(*[False] * 5, True, True, False, False)
-        made = self._signed("authority", self._key, -100, 1_000, x509.BasicConstraints(True, None), signs)
+        usage = [] if is_plain else [x509.KeyUsage(*[False] * 5, True, True, False, False)]
+        made = self._signed("authority", self._key, -100, 1_000, x509.BasicConstraints(True, None), *usage)
         self.file.write_bytes(made.public_bytes(Encoding.PEM))
 
-    def issue(self, *, begins=-1, ends=90, key=None):
+    def issue(self, *, begins=-1, ends=90, key=None, names=None):
         """Write a certificate for this machine, valid between two days counted from now. Returns it as DER."""
         key = key or ec.generate_private_key(ec.SECP256R1())
-        names = x509.SubjectAlternativeName([x509.DNSName("localhost"), x509.IPAddress(ip_address("127.0.0.1"))])
-        made = self._signed("node", key, begins, ends, x509.BasicConstraints(False, None), names)
+        local = [x509.DNSName("localhost"), x509.IPAddress(ip_address("127.0.0.1"))]
+        hosts = x509.SubjectAlternativeName(list(map(x509.DNSName, names)) if names else local)
+        made = self._signed("node", key, begins, ends, x509.BasicConstraints(False, None), hosts)
         for file, content in (
             (self.key, key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())),
             (self.certificate, made.public_bytes(Encoding.PEM)),
