@@ -83,7 +83,7 @@ async def stop_swoosh_up_process(home: RepositoryHome, clock: Clock) -> None:
     """
     pid = home.up_lock_path.read_text().strip()
     try:
-        if not pid.isdecimal():  # an older version does not write it
+        if not pid.isdecimal():  # it is just starting or ending
             raise ProcessLookupError
         os.kill(int(pid), signal.SIGTERM)
         with suppress(ProcessLookupError):

@@ -278,7 +278,7 @@ class FakeRepository:
         old, new = self._objects.read_files(saved.base), self._objects.trees[saved.tree]
         changes = [_build_file_change(path, old, new) for path in list_changed_paths(old, new)]
         found = gate_rules.apply_gate_rules(
-            changes, GateProjectFacts(rules.check, protected=rules.protected or (), ignored=[IGNORED])
+            changes, GateProjectFacts(protected=rules.protected or (), ignored=[IGNORED])
         )
         if found.refusals:
             return GateRefusal(found.refusals)

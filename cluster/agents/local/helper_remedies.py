@@ -34,12 +34,6 @@ def choose_restart_remedy(arguments: Sequence[str]) -> Remedy:
             )
         case "systemd":
             return Remedy(f"{on_machine}, and restart the helper there.", "sudo systemctl restart swoosh-helper")
-        case "compose":
-            command = "docker compose up --detach --no-deps --force-recreate helper"
-            return Remedy("Correct that in the folder of compose.yaml, and restart the helper there.", command)
-        case "swarm":
-            command = "docker service update --force swoosh-helper_helper"
-            return Remedy("Correct that on the helper's machine, and restart it from a manager.", command)
         case _:
             kept = [
                 f"{name}={variables[name]}" for name in ("SWOOSH_ENDPOINTS", "SWOOSH_CLUSTER_ID") if variables.get(name)

@@ -36,12 +36,9 @@ from cluster.network.repositories import normalize_repository_address
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists
 from swoosh import delegation
-from swoosh.client import Accepted, Board, Client, ClientError, Key, Policy, Refused, Rejected, Unavailable
+from swoosh.client import Accepted, Board, Client, ClientError, Key, Policy, Refused, Unavailable
 from swoosh.client.pins import extract_pin, strip_pin
 from swoosh.outcome import CLUSTER_CONDITION_CODES, Code
-
-LAG_SECONDS, LAG_TRIES = 0.5, 10
-"""How a read is repeated at a node that has not applied the join yet."""
 
 
 async def find_or_clone_repository(
@@ -106,7 +103,6 @@ async def join_by_invitation(
         key = home.load_or_create_invitation_key(invitation.private_key.principal)
         await _accept_invitation(invitation, key, policy)
         async with Client(invitation.endpoints, key=key, cluster_id=invitation.cluster_id, policy=policy) as client:
-            await _wait_until_token_accepted(client, invitation.project, clock)
             home.record_admin_keys(await list_admin_keys(client))
             runners = (await Board(client, invitation.project).excerpt()).queue.runners
         await run_git_in_folder(home.top, "config", "swoosh.remote", remote)
@@ -189,16 +185,3 @@ async def _accept_invitation(invitation: InvitationToken, key: Key, policy: Poli
                     "the right one with --address, or ask for a new invitation"
                 )
         raise ValueError(f"the invitation for {invitation.name} was revoked or replaced; ask for a new one")
-
-
-async def _wait_until_token_accepted(client: Client, project: str, clock: Clock) -> None:
-    """Wait until the responding node accepts the new key's token. One of an earlier release may not know it yet."""
-    for left in reversed(range(LAG_TRIES)):
-        try:
-            await client.ready(project)
-        except Rejected as error:
-            if error.code != Code.UNSIGNED or not left:
-                raise
-            await clock.sleep(LAG_SECONDS)
-        else:
-            return

@@ -72,7 +72,7 @@ async def run_submission_gate(
     except GitError:
         return GateRefusal((gate_rules.NO_COMMON_HISTORY_REFUSAL,))
     installed = await find_installed_hooks(workspaces.home, saved.base)
-    project = GateProjectFacts(rules.check, rules.setup or "", rules.protected or (), hook_files=installed.files)
+    project = GateProjectFacts(protected=rules.protected or (), hook_files=installed.files)
     inspector = SubmissionGateInspector(workspaces.home, workspaces.clock, fork, project)
     work = replace(saved, base=fork)
     try:

@@ -38,7 +38,6 @@ from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.agents.workspace.discarded import DiscardedTargetTips
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.gate import run_submission_gate
-from cluster.agents.workspace.old_worktrees import LegacyWorktree, find_legacy_worktrees
 from cluster.agents.workspace.pull_request_branch import (
     find_unpushed_user_commits,
     rebase_submission_onto_pushed_commits,
@@ -407,8 +406,8 @@ class GitRepository:
 
     # --- workspaces that their agents cannot save ---------------------------------------------------------------------
 
-    def _list_agent_workspaces(self) -> list[WorkspaceRecord | LegacyWorktree]:
-        return [*(each for each in self._workspaces.records if each.agent), *find_legacy_worktrees(self._home)]
+    def _list_agent_workspaces(self) -> list[WorkspaceRecord]:
+        return [each for each in self._workspaces.records if each.agent]
 
     @contextmanager
     def _lock_agent_if_idle(self, agent: str | None, own: set[str]) -> Iterator[bool]:
@@ -423,16 +422,14 @@ class GitRepository:
             if lock is not None:
                 os.close(lock)
 
-    async def _save_work_and_remove_workspace(self, found: WorkspaceRecord | LegacyWorktree) -> None:
-        if isinstance(found, WorkspaceRecord):  # its agent may have gone on between the listing and the lock
-            folder = found.folder
-            if not (now := [each for each in self._workspaces.records if each.folder == folder]):
-                return
-            found = now[0]
-        await self._save_work_to_kept_branches(found)
-        await (
-            found if isinstance(found, LegacyWorktree) else await self._workspaces.open_existing_workspace(found)
-        ).remove()
+    async def _save_work_and_remove_workspace(self, found: WorkspaceRecord) -> None:
+        # Its agent may have gone on between the listing and the lock.
+        current = next((each for each in self._workspaces.records if each.folder == found.folder), None)
+        if current is None:
+            return
+        await self._save_work_to_kept_branches(current)
+        workspace = await self._workspaces.open_existing_workspace(current)
+        await workspace.remove()
 
     async def _publish_work_from_other_workspaces(self, task: str) -> None:
         """Publish the work on ``task`` that other workspaces on this machine contain.
@@ -448,15 +445,11 @@ class GitRepository:
                 except RepositoryError, OSError:
                     continue
 
-    async def _save_work_to_kept_branches(self, found: WorkspaceRecord | LegacyWorktree) -> None:
+    async def _save_work_to_kept_branches(self, found: WorkspaceRecord) -> None:
         """Save the work in the workspace ``found`` and put it on branches under ``swoosh/kept/``, unless that work
         has been published before.
         """
-        if isinstance(found, LegacyWorktree):
-            for commit in await found.collect_work_commits():
-                await self._git("update-ref", format_saved_work_ref(found.task, commit), commit)
-                await self._publish_stray_commit(found.task, commit, PushScanOptions(ALL_PATHS_PATTERNS))
-        elif found.task and self._workspaces.records.has_record_not_being_removed(found.folder):
+        if found.task and self._workspaces.records.has_record_not_being_removed(found.folder):
             saved = await (await self._workspaces.open_existing_workspace(found)).save_work()
             if await self._git.resolve_revision(_format_published_snapshot_ref(found.task, saved.snapshot)):
                 saved = replace(saved, changed=False)

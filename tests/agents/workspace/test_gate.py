@@ -164,12 +164,12 @@ async def test_what_the_base_already_has_raises_no_alarm(story):
 @pytest.mark.slow
 @needs_linux
 async def test_holds_and_remarks_come_with_the_submission(story):
-    story.base = story.atlas.commit({"tests/test_a.py": "def test_a(): ...\n", "package.json": "{}"})
-    script = f"""echo {KEY} > .env; truncate -s {2 * LARGE_FILE_BYTES} 'dump[1]'; echo >> readme; rm -r tests
-        echo '{{"scripts": {{"test": "true"}}}}' > package.json"""
+    story.base = story.atlas.commit({"package.json": "{}"})
+    script = f"""echo {KEY} > .env; truncate -s {2 * LARGE_FILE_BYTES} 'dump[1]'; echo >> readme
+        echo '{{"husky": {{"hooks": {{}}}}}}' > package.json"""
     result = await story.passed(script, protected=("/read*",))
     assert [each.rpartition(" ")[2] for each in result.approval_requirements] == ["readme", "MB)", ".env"]
-    assert [each.rpartition(" ")[2] for each in result.remarks] == ["tests/test_a.py", "package.json"]
+    assert [each.rpartition(" ")[2] for each in result.remarks] == ["package.json"]
 
 
 @pytest.mark.extended

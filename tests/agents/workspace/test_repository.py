@@ -209,16 +209,3 @@ async def test_an_attempt_starts_whatever_became_of_an_earlier_folder(user):
     assert (await repository.open(ADA, "parser", 1, RULES)).folder.name == "parser.3"
     assert await repository.recover_abandoned_workspaces([ADA]) == []
     assert list(gone.folder.parent.iterdir()) == [unknown.parent]
-
-
-@pytest.mark.parametrize("in_checkout", [False, True])
-async def test_worktrees_of_the_released_version_are_saved_and_removed(user, in_checkout):
-    folder = (user.top / ".swoosh" if in_checkout else (await user.home()).cache_folder / "agents") / "ada"
-    user.sh(f"for n in parser.1 idle.1 review-lexer-x; do git worktree add -q --detach {folder}/$n; done")
-    user.sh(
-        "for n in parser.1 idle.1; do git -C $n update-ref refs/worktree/begun HEAD; done; >review-lexer-x/x", folder
-    )
-    user.sh(f"echo x > left; {COMMIT} left; git checkout -q HEAD~1; echo x > half", folder / "parser.1")
-    assert await (await user.repository()).recover_abandoned_workspaces([]) == []
-    assert sorted(user.files(commit)[0] for commit in user.branches().values()) == ["half", "left"]
-    assert list(folder.iterdir()) == [] and user.sh("git worktree list | wc -l") == "1"

@@ -24,7 +24,6 @@ from cluster.agents.local.cleaning.refs import WorkRefInventory
 from cluster.agents.names import list_agent_names_in_use, try_lock_agent_name
 from cluster.agents.workspace import prepared, tool_caches
 from cluster.agents.workspace.factory import WorkspaceFactory
-from cluster.agents.workspace.old_worktrees import find_legacy_worktrees
 from cluster.agents.workspace.records import WorkspaceRecordStore
 from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.teardown import Teardowns
@@ -122,8 +121,6 @@ def list_workspace_items(home: RepositoryHome, clock: Clock) -> Iterator[Cleanup
             else try_lock_file(records.get_lock_file_path(record.folder))
         )
         folders[_release_if_acquired(lock)] += [record.folder, record.scratch]
-    for old in find_legacy_worktrees(home):
-        folders[_release_if_acquired(try_lock_agent_name(agents, old.agent))].append(old.folder)
     yield build_cleanup_item_from_paths(
         "abandoned workspaces, once their work is saved",
         Removability.UNNEEDED,

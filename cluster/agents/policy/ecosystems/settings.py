@@ -49,16 +49,23 @@ def mixes_test_and_other_settings(path: str) -> bool:
     return _get_file_name(path) == _CONFTEST_FILE_NAME or _get_file_name(path) in CHECK_SECTIONS_BY_FILE
 
 
-def extract_check_settings(path: str, text: str, more: Sequence[str] = ()) -> list[object]:
+def extract_check_settings(path: str, text: str) -> list[object]:
     """Extract the test settings from the ``text`` of a multi-purpose file, in a form that can be compared between
     versions.
 
-    ``more`` names further sections to include. Return the whole text if it cannot be parsed.
+    Return the whole text if it cannot be parsed.
     """
+    if _get_file_name(path) != _CONFTEST_FILE_NAME:
+        return extract_sections(path, text, CHECK_SECTIONS_BY_FILE[_get_file_name(path)])
     try:
-        if _get_file_name(path) == _CONFTEST_FILE_NAME:
-            return [ast.dump(each) for each in ast.parse(text).body if _affects_all_tests(each)]
-        names = (*CHECK_SECTIONS_BY_FILE[_get_file_name(path)], *more)
+        return [ast.dump(each) for each in ast.parse(text).body if _affects_all_tests(each)]
+    except ValueError, SyntaxError, RecursionError, MemoryError:
+        return [text]
+
+
+def extract_sections(path: str, text: str, names: Sequence[str]) -> list[object]:
+    """Extract the named sections of a file in INI, TOML or JSON. Return the whole text if it cannot be parsed."""
+    try:
         if path.endswith(".cfg"):
             return [
                 each.strip() for each in _SECTION_START_PATTERN.split(text) if _is_section_with_any_name(each, names)

@@ -351,14 +351,11 @@ def list_council_approved_tasks(board: BoardSnapshot) -> tuple[str, ...]:
 def _collect_problem_warnings(source: BoardViewInputs, started_ms: int) -> Iterator[str]:
     """Yield the problems that need no person as warnings for the run's report.
 
-    Skip one-time events from before ``started_ms``. Also yield the notice about a plan file that was out of sync at the
-    end of the run. That notice does need a person, but programs written for SWOOSH 0.7.0 look for it among the
-    warnings.
+    Skip one-time events from before ``started_ms``.
     """
     for problem in source.all_problems:
         is_past = problem.traits.is_event and (problem.since_ms or 0) < started_ms
-        is_plan = source.has_ended and problem.code == ProblemCode.PLAN_FILE and not problem.task
-        if is_plan or (problem.heading is None and not is_past):
+        if problem.heading is None and not is_past:
             yield "\n".join(filter(None, (to_one_line(problem.text_with_advice), problem.detail)))
 
 

@@ -23,7 +23,7 @@ SERIOUS_FINDING_WEIGHT = 50
 DELETES_TEST_FILES, REMOVES_TESTS, CHANGES_CHECK = (
     "it deletes test files", "it removes tests from", "it changes how the check runs",
 )  # fmt: skip
-"""How those remarks of the gate begin that are findings too. Programs that know no findings still read them."""
+"""Up to 0.14.0, the gate repeated some findings as remarks that begin like this. Boards still have such remarks."""
 
 
 class _FindingDescription(NamedTuple):

@@ -16,17 +16,13 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from cluster.agents.policy.ci_systems import CI_FILE_PATTERNS
 from cluster.agents.policy.ecosystems.files import (
-    CHECK_SECTIONS_BY_FILE,
-    CHECK_SETTINGS_FILE_PATTERNS,
     MANIFEST_FILE_PATTERNS,
     TEST_FILE_PATTERNS,
 )
-from cluster.agents.policy.ecosystems.settings import extract_check_settings, mixes_test_and_other_settings
+from cluster.agents.policy.ecosystems.settings import extract_sections, mixes_test_and_other_settings
 from cluster.agents.policy.inert_text import sanitize_for_forge
 from cluster.agents.policy.paths import build_exact_path_pattern, matches_path_patterns
-from cluster.agents.policy.submissions.findings import CHANGES_CHECK, DELETES_TEST_FILES, REMOVES_TESTS
 from cluster.agents.policy.submissions.secret_requirements import SecretApprovalRequirement
 from cluster.common.text import format_name_list, get_secret_scanner, sanitize_text, to_one_line, to_short_line
 from swoosh import limits
@@ -158,8 +154,6 @@ class GateProjectFacts:
         hook_files: These patterns match the files that make up the commit hooks.
     """
 
-    check: str = ""
-    setup: str = ""
     protected: Sequence[str] = ()
     ignored: Collection[str] = ()
     submodules: Collection[str] = ()
@@ -359,26 +353,18 @@ def adds_very_large_file(change: FileChange) -> bool:
 
 
 def _find_remarks_for_reviewer(changes: Sequence[FileChange], project: GateProjectFacts) -> Iterator[str]:
-    yield from _format_sentence_if_any_paths(
-        (each.old_and_new_paths[-1] for each in changes if deletes_test_file(each)), DELETES_TEST_FILES + ": {}"
-    )
-    if sum(each.lines.tests for each in changes) < 0:  # else they were moved to other files
-        yield from _format_sentence_if_any_paths(
-            (each.path for each in changes if each.lines.tests < 0), REMOVES_TESTS + " {}"
-        )
-    scripts = set(re.findall(r"(?:\./)?([^\s;&|()<>'\"=]+)", f"{project.check} {project.setup}"))
-    yield from _format_sentence_if_any_paths(
-        (each.path for each in changes if _changes_check_settings(each, scripts)), CHANGES_CHECK + ": {}"
-    )
-    yield from _format_sentence_if_any_paths(
-        (
-            path
-            for each in changes
-            for path in each.old_and_new_paths
-            if matches_path_patterns(project.hook_files, path)
-        ),
-        "it changes the commit hooks: {}",
-    )
+    hook_files = [
+        path for each in changes for path in each.old_and_new_paths if matches_path_patterns(project.hook_files, path)
+    ]
+    manifests = [each.path for each in changes if _changes_hooks_in_package_json(each)]
+    yield from _format_sentence_if_any_paths([*hook_files, *manifests], "it changes the commit hooks: {}")
+
+
+def _changes_hooks_in_package_json(change: FileChange) -> bool:
+    if change.texts is None or change.path.rpartition("/")[2] != "package.json":
+        return False
+    before, after = (extract_sections(change.path, text, _PACKAGE_JSON_HOOK_SECTIONS) for text in change.texts)
+    return before != after
 
 
 def deletes_test_file(change: FileChange) -> bool:
@@ -387,18 +373,6 @@ def deletes_test_file(change: FileChange) -> bool:
         change.moved_from is not None and not matches_path_patterns(TEST_FILE_PATTERNS, change.path)
     )
     return is_gone and matches_path_patterns(TEST_FILE_PATTERNS, change.old_and_new_paths[-1])
-
-
-def _changes_check_settings(change: FileChange, scripts: Collection[str]) -> bool:
-    if change.texts is not None and change.path.rpartition("/")[2] in CHECK_SECTIONS_BY_FILE:
-        before, after = (
-            extract_check_settings(change.path, text, _PACKAGE_JSON_HOOK_SECTIONS) for text in change.texts
-        )
-        return before != after
-    return any(
-        path in scripts or matches_path_patterns((*CHECK_SETTINGS_FILE_PATTERNS, *CI_FILE_PATTERNS), path)
-        for path in change.old_and_new_paths
-    )
 
 
 def is_content_needed_by_gate(path: str) -> bool:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from cluster.agents.evidence.policy.diff import ClassifiedDiff
 from cluster.agents.policy.paths import build_exact_path_pattern, matches_path_patterns
 from cluster.agents.policy.submissions.gate_rules import (
     LARGE_FILE_BYTES,
@@ -16,6 +17,7 @@ from cluster.agents.policy.submissions.gate_rules import (
     is_acceptable_commit_message,
     scan,
 )
+from swoosh.state import BoardTask, FindingKind, TaskRules
 
 KEY = "AKIA" + "Q7ZR4NW2KD5HT3VB"
 RANDOM = "q7Zr4Nw2" + "Kd5Ht3Vb9LmP0sYc"
@@ -180,27 +182,39 @@ def test_patterns_are_those_of_gitignore(patterns, fitting, others):
 
 
 @pytest.mark.parametrize(
-    ("change", "remark"),
+    ("change", "kind"),
     [
-        (deletion("tests/data.py"), "it deletes test files: tests/data.py"),
-        (edit("old.js", moved_from="a.spec.js"), "it deletes test files: a.spec.js"),
+        (deletion("tests/data.py"), FindingKind.TESTS_REMOVED),
+        (edit("old.js", moved_from="a.spec.js"), FindingKind.TESTS_REMOVED),
         (edit("tests/b.py", moved_from="tests/a.py"), None),
-        (edit("lib.rs", "", "    #[test]\n"), "it removes tests from lib.rs"),
-        (edit("test_a.py", "def test_b():\n", "def test_a():\n"), None),
-        (edit("ci/all.sh"), "it changes how the check runs: ci/all.sh"),
-        (FileChange("src/conftest.py"), "it changes how the check runs: src/conftest.py"),
-        (deletion(".github/workflows/ci.yml"), "it changes how the check runs: .github/workflows/ci.yml"),
-        (edit("package.json", texts=("{}", '{"scripts": {}}')), "it changes how the check runs: package.json"),
+        (edit("lib.rs", "", "    #[test]\n"), FindingKind.TESTS_REMOVED),
+        (edit("test_a.py", "def test_b():\n", "def test_a():\n"), FindingKind.TESTS_CHANGED),
+        (edit("ci/all.sh"), FindingKind.CHECK_CHANGED),
+        (FileChange("src/conftest.py"), FindingKind.CHECK_CHANGED),
+        (deletion(".github/workflows/ci.yml"), FindingKind.CI_CHANGED),
+        (edit("package.json", texts=("{}", '{"scripts": {}}')), FindingKind.CHECK_CHANGED),
         (edit("package.json", texts=("", '{"dependencies": {}}')), None),
-        (edit("package.json", texts=("[]", "{")), "it changes how the check runs: package.json"),
-        (edit("pyproject.toml", texts=("", "[tool.pytest]")), "it changes how the check runs: pyproject.toml"),
+        (edit("pyproject.toml", texts=("", "[tool.pytest]")), FindingKind.CHECK_CHANGED),
         (edit("pyproject.toml", texts=("", "[tool.ruff]")), None),
-        (edit(".husky/pre-commit"), "it changes the commit hooks: .husky/pre-commit"),
     ],
 )
-def test_the_reviewer_is_told_what_weakens_the_check(change, remark):
-    findings = apply_gate_rules([change], GateProjectFacts(check="make && ./ci/all.sh --fast"))
-    assert findings == SubmissionGateResult(remarks=(remark,) if remark else ())
+def test_what_weakens_the_check_is_a_finding_and_no_remark(change, kind):
+    diff = ClassifiedDiff([change], TaskRules(check="make && ./ci/all.sh --fast"))
+    assert [each.kind for each in diff.derive_diff_findings(BoardTask("Parse"))] == ([kind] if kind else [])
+    assert apply_gate_rules([change], GateProjectFacts()) == SubmissionGateResult()
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        edit(".husky/pre-commit"),
+        edit("package.json", texts=("{}", '{"lint-staged": {}}')),
+        edit("package.json", texts=("[]", "{")),
+    ],
+)
+def test_the_reviewer_is_told_of_changed_commit_hooks(change):
+    remark = f"it changes the commit hooks: {change.path}"
+    assert apply_gate_rules([change], GateProjectFacts()) == SubmissionGateResult(remarks=(remark,))
 
 
 def test_findings_are_few_and_clean():
