@@ -54,7 +54,7 @@ async def fetch_council_tasks(
         try:
             page = msgspec.convert(await client.get("/council/tasks", project=project, **query), CouncilTaskPage)
         except Rejected as error:
-            if error.code in (Code.NOT_FOUND, Code.UNKNOWN_PROJECT):  # nodes of 0.8.0 lack the route
+            if error.code == Code.UNKNOWN_PROJECT:
                 return NO_TASKS
             raise
         found |= {each.id: each for each in page.tasks}

@@ -205,9 +205,7 @@ async def _follow_erasure_progress(
         listed = await client.get("/members")
         now = clock.monotonic()
         is_over = True
-        nodes = {
-            row["id"]: parse_erasure_progress(row, index) for row in (*listed["members"], *listed.get("joining", ()))
-        }
+        nodes = {row["id"]: parse_erasure_progress(row, index) for row in (*listed["members"], *listed["joining"])}
         for node, progress in nodes.items():
             if progress.standing is not ErasureStatus.AWAY:
                 heard_at[node] = now

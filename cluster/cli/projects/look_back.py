@@ -155,15 +155,13 @@ class _RunningNodeStateReader:
     async def read_project_heads(self) -> tuple[int, dict[str, ProjectHead]]:
         index: int = (await self._client.get("/projects", limit="1", **LOCAL_READ_QUERY))["index"]
         rows = [row async for row in iter_project_rows(self._client, **LOCAL_READ_QUERY)]
-        return index, {
-            row["project"]: ProjectHead(row["seq"], row.get("record_hash", ""), row["state_hash"]) for row in rows
-        }
+        return index, {row["project"]: ProjectHead(row["seq"], row["record_hash"], row["state_hash"]) for row in rows}
 
     async def read_first_seq(self, project: str) -> int:
         empty = await self._client.get(
             "/wal", **{"project": project, "from": str(limits.INTEGER_MAX)}, **LOCAL_READ_QUERY
         )
-        return int(empty.get("first_seq", 1))  # earlier releases remove nothing
+        return int(empty["first_seq"])
 
     async def read_record_fields(self, project: str, seq: int) -> RecordFields | None:
         query = {"project": project, "from": str(seq), "limit": "1"}
