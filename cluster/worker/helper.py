@@ -70,14 +70,11 @@ FAILURE_REMINDER_SECONDS = 3_600.0
 class ForgeAccess:
     """Says how the helper reaches the forges of its projects.
 
-    ``api`` is the address of the forge's API, or None for the default address. ``only_pull_requests`` is the kind of
-    forge given with the option ``--pull-requests``. Without that option it is None, and the helper also turns the
-    forge's issues into tasks.
+    ``api`` is the address of the forge's API, or None for the default address.
     """
 
     tokens: TokenFinder
     api: str | None = None
-    only_pull_requests: ForgeKind | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -380,7 +377,7 @@ class Helper:
     async def _open_brief_issue(self, board: _SharedStreamBoard, home: RepositoryHome) -> IssueSync | None:
         """Return the driver for the issue from which the project was made, if this helper follows issues."""
         access = self.settings.forge
-        if not access or access.only_pull_requests or not await _is_project_made_for_brief(board):
+        if not access or not await _is_project_made_for_brief(board):
             return None
         connection = await self._connect_to_project_forge(board, home, access)
         if (number := await _find_brief_issue_number(board, connection)) is None:
@@ -412,36 +409,24 @@ class Helper:
             board.print_project_message(f"merges in {home.top}")
             return assemble()
         connection = await self._connect_to_project_forge(board, home, access)
-        kind = access.only_pull_requests
         forge = connection.forge
-        delivery = Delivery(forge.kind.value, reopens=True) if kind else Delivery(forge.kind.value, stacks=True)
-        follows_issues = kind is None and not await _is_project_made_for_brief(board)
-        if kind is None:
-            found = await discovery.verify_token_permissions(connection)
-            await discovery.check_push_access(connection, (await board.read()).rules.base, self.clock)
-            if follows_issues:
-                await discovery.ensure_task_label(connection, found)
+        delivery = Delivery(forge.kind.value, stacks=True)
+        follows_issues = not await _is_project_made_for_brief(board)
+        found = await discovery.verify_token_permissions(connection)
+        await discovery.check_push_access(connection, (await board.read()).rules.base, self.clock)
+        if follows_issues:
+            await discovery.ensure_task_label(connection, found)
         board.print_project_message(f"opens pull requests at {connection.address.url}, and checks them in {home.top}")
         return assemble(forge=forge, delivery=delivery, follows_issues=follows_issues, may_judge=False)
 
     async def _connect_to_project_forge(
         self, board: _SharedStreamBoard, home: RepositoryHome, access: ForgeAccess
     ) -> ForgeConnection:
-        connection = await self._connect_to_forge(GitRemote(home.git_folder, home.remote or "origin"), access)
+        remote = GitRemote(home.git_folder, home.remote or "origin")
+        named_by = HostChosenBy.USER if access.api or self.settings.projects else HostChosenBy.PROJECT
+        connection = await discovery.connect_to_forge(remote, None, access.api, access.tokens, named_by, self.clock)
         connection.tracker.follow(board, board.print_project_message)
         return connection
-
-    async def _connect_to_forge(self, remote: GitRemote, access: ForgeAccess) -> ForgeConnection:
-        """Connect to the forge that hosts the project's ``remote``.
-
-        With the option ``--pull-requests``, use the forge token for any host that a project names. In that case the
-        token need not have the right to push.
-        """
-        kind = access.only_pull_requests
-        named_by = HostChosenBy.USER if kind or access.api or self.settings.projects else HostChosenBy.PROJECT
-        return await discovery.connect_to_forge(
-            remote, kind, access.api, access.tokens, named_by, self.clock, for_git=kind is None
-        )
 
 
 def _list_needed_services(phases: Mapping[str, str]) -> list[HelperService]:

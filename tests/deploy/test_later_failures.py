@@ -38,7 +38,7 @@ def prepare_with(originals, tmp_path):
     ("platform", "lines", "message"),
     [
         ("compose", "helper_options: [--sandbx, strict]", "--sandbox"),
-        ("compose", "helper_options: [--pull-requests, gitea]", "must be given together"),
+        ("compose", "helper_options: [--forge-token-file, /token]", "needs --forge"),
         ("compose", "helper_options: [--env, nothing]", "--env"),
         ("compose", "helper_options: [--help]", "No such option"),
         ("compose", "helper_options: [forge]", "'forge' is not an option"),
@@ -72,7 +72,7 @@ def test_a_mistake_is_refused_with_its_remedy(prepare_with, platform, lines, mes
     [
         ("compose", "helper_options: [--forge, --token-file, /run/secrets/token, --env, A=b] # a\u00a0note"),
         ("swarm", "node_ports: {node-1: 81, node-2: 81}\noverrides: {node: {x-note: 1, shm_size: 1GB}}"),
-        ("systemd", "helper_options: [--pull-requests, gitea, --forge-token-file, '%d/token']"),
+        ("systemd", "helper_options: [--forge, --forge-token-file, '%d/token']"),
         ("kubernetes", "resources: {requests: {cpu: 0.5, memory: 4Gi}, limits: {memory: null, example.org/gpu: 1}}"),
         ("kubernetes", "helper: {args: [--check-timeout, $(SECONDS)]}\nbackup: {schedule: '@daily'}"),
     ],

@@ -16,8 +16,8 @@ from tests.helpers.system.loopback import swoosh_in
 CLAIM, CERTIFY = read_section_blocks("councils.md", "Elect a council")
 EJECT = CERTIFY.replace("--project", "--motion eject:lead --project").rstrip() + " --reason 'gone for good'"
 POST_VOTES = """
-swoosh council vote --project sky --key demo/keys/elector-1.pem --yes --to vote-1.json
-swoosh council vote --project sky --key demo/keys/elector-3.pem --yes --to vote-2.json
+swoosh council vote --project sky --key demo/keys/elector-1.pem --yes --out vote-1.json
+swoosh council vote --project sky --key demo/keys/elector-3.pem --yes --out vote-2.json
 post() { curl -s --fail-with-body -H 'Content-Type: application/json' --data-binary "$@"; }
 post @vote-1.json http://127.0.0.1:8101/hmmm/messages
 post @vote-2.json http://127.0.0.1:8102/hmmm/messages

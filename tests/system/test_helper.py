@@ -112,7 +112,7 @@ async def test_a_helper_opens_pull_requests(place: Place) -> None:
     place.projects = ("asked",)
     board = await place.project("asked", atlas, f"{place.address}/ada/atlas")
     async with forge.served():
-        options = ("--pull-requests", "github", "--forge-token-file", str(token), "--forge-api", forge.api)
+        options = ("--forge", "--forge-token-file", str(token), "--forge-api", forge.api)
         helper = place.help("first", *options)
         await place.cluster.wait_for("two requests", lambda: len(forge.pulls()) == 2)
         for request in forge.pulls():

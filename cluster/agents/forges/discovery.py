@@ -111,13 +111,11 @@ async def connect_to_forge(
     tokens: TokenFinder,
     chosen_by: HostChosenBy,
     clock: Clock,
-    *,
-    for_git: bool = True,
 ) -> ForgeConnection:
     """Find a remote's forge and its token, and return a connection.
 
-    A request goes to the forge only if the arguments do not determine its API. With ``for_git``, this process fetches
-    and pushes with the token from now on, unless git has its own credentials.
+    A request goes to the forge only if the arguments do not determine its API. This process fetches and pushes with
+    the token from now on, unless git has its own credentials.
 
     Raises:
         ForgeTokenMissing: there is no token for this forge.
@@ -134,7 +132,7 @@ async def connect_to_forge(
         )
     token = await tokens.find_token(address.kind, host, chosen_by)
     remote_url = parse_remote_url(url)
-    fits_git = for_git and remote_url.is_http_url and remote_url.web_origin == f"{scheme}://{host}"
+    fits_git = remote_url.is_http_url and remote_url.web_origin == f"{scheme}://{host}"
 
     async def update_git_login(current: ForgeToken) -> None:
         """Give git the token if it needs one. It may start to, since it erases a password that was refused."""

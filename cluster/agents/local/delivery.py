@@ -184,8 +184,8 @@ def format_missing_forge_warning(use: ForgeConnector, rule: Delivery | None) -> 
     waits = "Agents work here, and nothing is merged: accepted work waits for"
     if not is_set_by_forge_option(rule):
         return (
-            f"This project delivers pull requests. {waits} `swoosh helper --pull-requests`. To merge here again, stop "
-            "that helper and add --no-forge."
+            f"This project delivers pull requests. {waits} `swoosh helper --forge`. To open them here, add --forge. To "
+            "merge here again, stop that helper and add --no-forge."
         )
     if not use.home.remote:
         return "This project delivers pull requests now. Stop `swoosh up` and start it again, so that it takes part."

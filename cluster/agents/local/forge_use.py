@@ -278,8 +278,8 @@ class ForgeConnector:
 def is_set_by_forge_option(rule: Delivery | None) -> bool:
     """Return whether the delivery ``rule`` was set by `swoosh up --forge`.
 
-    Return False for the rule that `swoosh helper --pull-requests` sets. Under that rule, `swoosh up` does not look for
-    a token.
+    Return False for a rule with ``reopens``, which helpers up to 0.14.0 could store. Under that rule, `swoosh up` does
+    not look for a token.
     """
     return rule is not None and not rule.reopens
 

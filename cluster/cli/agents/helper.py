@@ -30,16 +30,11 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.process import catch_stop_signals
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import ClientError, Key
-from swoosh.state import ForgeKind
 
 
 def _check_forge_options(options: Mapping[str, Any]) -> None:
-    if options.get("forge") and options.get("kind"):
-        raise click.UsageError(
-            "--forge opens pull requests too, and finds the kind of forge: leave out --pull-requests"
-        )
-    if not options.get("forge") and bool(options.get("kind")) != bool(options.get("forge_token_file")):
-        raise click.UsageError("--pull-requests and --forge-token-file must be given together; or use --forge")
+    if options.get("forge_token_file") and not options.get("forge"):
+        raise click.UsageError("--forge-token-file needs --forge")
 
 
 @click.command(
@@ -69,13 +64,6 @@ def _check_forge_options(options: Mapping[str, Any]) -> None:
     is_flag=True,
     help="Take tasks from issues, and open pull requests instead of merging. See docs/forges.md.",
 )
-@click.option(
-    "--pull-requests",
-    "kind",
-    type=click.Choice([kind.value for kind in ForgeKind]),
-    help="Open pull requests at this kind of forge, but take no tasks from issues. Closing a pull request opens its "
-    "task again. Without --project or --forge-api, the token is sent to whatever host a project names.",
-)
 @create_forge_options_decorator(checks_file=False)
 @create_key_option("A key with the role proposer:execution, or proposer:* if you use councils")
 @add_connection_options
@@ -88,7 +76,6 @@ def helper(
     variables: dict[str, str] | UnsetType,
     sandbox: str,
     forge: bool,
-    kind: str | None,
     forge_token_file: Path | None,
     forge_api: str | None,
     key: Key,
@@ -111,14 +98,9 @@ def helper(
     key_file = click.get_current_context().meta[KEY_FILE_META_KEY]
     FORGE_CREDENTIALS.files.add(key_file.resolve())  # the sandbox hides it, so that no check can sign as the helper
     tokens = TokenFinder(forge_token_file, SystemClock())
-    forge_kind = ForgeKind(kind) if kind else None
-    access = ForgeAccess(tokens, forge_api or None, forge_kind) if forge or kind else None
+    access = ForgeAccess(tokens, forge_api or None) if forge else None
 
     async def go() -> None:
-        if kind and not (forge_api or projects):
-            print_message(
-                "The token goes to whatever host a project names. To prevent that, name your forge with --forge-api."
-            )
         mode = SandboxMode(sandbox)
         restart = choose_restart_remedy(sys.argv[1:])
         settings = HelperSettings(

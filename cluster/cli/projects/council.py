@@ -58,15 +58,13 @@ def _add_motion_options(command: CommandFunction) -> CommandFunction:
 
 @council.command(epilog="Example: swoosh council vote --project atlas --key elector.pem --post")
 @_add_motion_options
-@click.option(
-    "--out", "--to", "to", type=click.Path(dir_okay=False, path_type=Path), help="Write the vote here, not to stdout."
-)
+@click.option("--out", type=click.Path(dir_okay=False, path_type=Path), help="Write the vote here, not to stdout.")
 @click.option("--post", is_flag=True, help="Send the vote to the cluster's leader instead.")
 @yes_option
 @create_key_option("An elector's key")
 @add_connection_options
 def vote(
-    connection: CommandConnection, motion: str, project: str, to: Path | None, post: bool, yes: bool, key: Key
+    connection: CommandConnection, motion: str, project: str, out: Path | None, post: bool, yes: bool, key: Key
 ) -> None:
     """Sign a vote as an elector.
 
@@ -88,9 +86,9 @@ def vote(
             exit_with_error("the leader may or may not have the vote; send it again", UNKNOWN_OUTCOME_EXIT_CODE)
         if became == "refused":
             exit_with_error("the leader did not accept the vote")
-    elif to is not None:
-        to.write_bytes(message + b"\n")
-        print_message(f"The vote is in {to}.")
+    elif out is not None:
+        out.write_bytes(message + b"\n")
+        print_message(f"The vote is in {out}.")
     else:
         click.echo(message)
 

@@ -120,9 +120,7 @@ def _parse_asset_options(wanted: tuple[str, ...], assets: str | None) -> Allocat
     show_default=True,
     help="The total capacity that it offers, in units.",
 )
-@click.option(
-    "--token-file", "--token", "token", type=EXISTING_FILE, help="A file with the bearer token that callers must send."
-)
+@click.option("--token-file", "token", type=EXISTING_FILE, help="A file with the bearer token that callers must send.")
 def receive(listen: str, root: Path, units: int, token: Path | None) -> None:
     """Run a simple server that provides assets as directories.
 

@@ -194,14 +194,6 @@ async def test_a_helper_for_all_projects_sends_nothing_to_a_host_that_a_project_
         await helper._prepare_drivers(_SharedStreamBoard(asked, "atlas", print), await user.home())
 
 
-async def test_the_released_option_serves_any_host_and_leaves_git_its_own_login(user):
-    user.sh(f"git remote add origin https://git.example/team/atlas.git; echo {TOKEN} > ~/token")
-    access = ForgeAccess(TokenFinder(user.home_folder / "token", CLOCK), None, GITEA)
-    helper = Helper(client(Script()), iter_project_rows, HelperSettings(forge=access), CLOCK, print)
-    connection = await helper._connect_to_forge(GitRemote(user.top / ".git", "origin"), access)
-    assert (connection.address.url, connection.git_uses_token) == ("https://git.example/team/atlas", False)
-
-
 @pytest.mark.parametrize(("make", "variable"), [(GitHubServer, "GH_ENTERPRISE_TOKEN"), (GitLabServer, "GITLAB_TOKEN")])
 async def test_an_enterprise_host_is_recognized_and_the_rights_are_checked(user, monkeypatch, make, variable):
     server = make()

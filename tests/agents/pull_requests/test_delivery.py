@@ -107,7 +107,7 @@ async def test_the_comment_of_a_request_that_is_closed_during_rework_reaches_the
 
 
 @story
-async def test_with_the_released_option_closing_reopens_the_task_and_the_agent_gets_the_comment(team):
+async def test_with_the_rule_reopens_closing_reopens_the_task_and_the_agent_gets_the_comment(team):
     await team.begin("parser")
     team.helper(reopens=True)
     request = await team.deliver("parser")
