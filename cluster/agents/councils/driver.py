@@ -46,7 +46,6 @@ RETRY_SECONDS, ERROR_SECONDS, IDLE_SECONDS = 1.0, 10.0, 60.0
 LASTING_REFUSAL_SECONDS = 30.0
 """Refusals are reported after this time. Shorter ones are usual, since the board changes while a step is sent."""
 _IGNORED_TRANSITIONS = tuple(each for each in PROGRESS_ONLY_TRANSITIONS if each != "AGENTS_PRESENT")
-_FINAL_REFUSALS = (Code.GUARD_REJECTED, Code.UNKNOWN_TRANSITION)
 _PLANNING_PHASES = ("IDLE", "PLAN")
 _LISTED_NAMES_MAX = 8
 
@@ -238,7 +237,7 @@ class CouncilDriver:
         outcome = await self._board.client.propose(
             step.transition, project=self._board.project, inputs=step.inputs, decided_on=state.hash_of(region)
         )
-        if isinstance(outcome, Refused) and "task" in step.inputs and outcome.code in _FINAL_REFUSALS:
+        if isinstance(outcome, Refused) and "task" in step.inputs and outcome.code == Code.GUARD_REJECTED:
             ignored.add(step.inputs["task"])
         for each in step.following if isinstance(outcome, Accepted) else ():
             # Findings that do not arrive are found again after the release.

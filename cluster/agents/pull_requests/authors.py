@@ -20,7 +20,7 @@ async def is_unmerged_pull_from_stranger(forge: Forge, pull: ForgePull) -> bool:
     """Return whether ``pull`` was opened by somebody without write access to the repository, and has not been
     merged.
     """
-    with suppress(TokenLacksPermission):  # a token for an earlier release needed no right to ask
+    with suppress(TokenLacksPermission):  # the token may lack the right to ask
         if pull.state != PullState.MERGED and not await forge.has_write_access(pull.author):
             return pull.author != (await forge.read_repository()).user
     return False

@@ -1,8 +1,7 @@
 """Reads the base branch, and keeps the target branch at the same commit, in a project that delivers pull requests.
 
 In such a project, agents begin their work on the base branch itself. The target branch still follows the base branch,
-for agents of earlier releases and in case the project stops using pull requests. Moving the target branch needs no
-check, and nothing waits for the move.
+in case the project stops using pull requests. Moving the target branch needs no check, and nothing waits for the move.
 """
 
 from __future__ import annotations

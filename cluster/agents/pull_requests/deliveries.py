@@ -480,7 +480,7 @@ class PullRequestPublisher:
             await self._forge.edit_pull(number, title, text)
         if is_recorded and not (task.is_delivered or task.replies):  # the watcher posts replies, and this notice too
             notice = description.build_new_submission_notice(task, head, task.note)
-            with suppress(TokenLacksPermission):  # a token for an earlier release needed no right to comment
+            with suppress(TokenLacksPermission):  # the token may lack the right to comment
                 comments = (await self._forge.read_pull_conversation(number)).comments
                 if not any(
                     [

@@ -189,9 +189,7 @@ def _find_repository_page_link(project: str | None, task: str | None) -> _PageLi
         )
     port = read_stored_port(home)
     if port is None or not is_port_in_use((PAGE_HOST, port)):
-        exit_with_error(
-            "`swoosh up` serves no page yet. Wait until it is ready; if it is of an older version, start it again"
-        )
+        exit_with_error("`swoosh up` serves no page yet. Wait until it is ready")
     route = _build_page_route(project or home.read_membership().project, task) if project or task else None
     return _PageLink(
         build_page_url(port, load_or_create_token(home), route),

@@ -52,7 +52,7 @@ class PlanItemOriginRecord(NamedTuple):
         hashes: They cover the ``SYNCED_FIELDS`` as the plan file had them at the task's last sync.
 
     Blocked agents append further dependencies to ``after``. The hash of a missing acceptance command is empty and is
-    left out of the digest, so that SWOOSH 0.7.0 can read the digest.
+    left out of the digest, so that the digests on older boards stay valid.
     """
 
     checkout: str
