@@ -287,6 +287,8 @@ def collect_node_gauges(node: Node, *, watchers: int) -> Gauges:
             node, None if node.certificate is None else node.certificate.expires_at
         ),
         caller_certificate_seconds_left=_compute_seconds_until_expiry(node, get_caller_certificate_expiry(node)),
+        is_certificate_expiring=None if node.certificate is None else node.certificate.is_expiring,
+        is_caller_certificate_expiring=None if node.caller_certificate is None else node.caller_certificate.is_expiring,
         log_writes_dropped=logs.get_dropped_write_count(),
         backup_age_s=node.reminders.describe_last_backup().age_s,
         has_backup_failed=node.reminders.describe_last_backup().failure is not None,

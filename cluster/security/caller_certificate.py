@@ -102,16 +102,20 @@ class CallerCertificateReloader:
         """Return when the earliest-expiring certificate of the chain in use expires, in seconds since 1970."""
         return int(self._in_use.valid_until.timestamp())
 
+    @property
+    def is_expiring(self) -> bool:
+        """Return whether the certificate in use has expired, or should have been renewed by now."""
+        in_use = self._in_use
+        lifetime = in_use.valid_until - in_use.valid_from
+        warning_period = min(timedelta(days=EXPIRY_WARNING_DAYS), lifetime * EXPIRY_WARNING_LIFETIME_FRACTION)
+        return in_use.valid_until - self._get_current_time() <= warning_period
+
     def describe_certificate_problem(self) -> str | None:
         """Return a warning if the certificate in use is not valid or expires soon, and otherwise None."""
         in_use = self._in_use
-        now = self._get_current_time()
-        if fault := in_use.explain_invalidity(now):
+        if fault := in_use.explain_invalidity(self._get_current_time()):
             return f"its certificate for callers {fault}, so they refuse it: replace {self._certificate}"
-        if in_use.valid_until - now > min(
-            timedelta(days=EXPIRY_WARNING_DAYS),
-            (in_use.valid_until - in_use.valid_from) * EXPIRY_WARNING_LIFETIME_FRACTION,
-        ):
+        if not self.is_expiring:
             return None
         return (
             f"its certificate for callers expires on {in_use.valid_until:%Y-%m-%d %H:%M} UTC: "

@@ -82,13 +82,18 @@ class NodeCertificateReloader:
         """Return the whole days until the certificate expires. The number is negative once it has expired."""
         return int((self.expires_at - self._clock.wall_us() / 1e6) // DAY_SECONDS)
 
+    @property
+    def is_expiring(self) -> bool:
+        """Return whether the certificate has expired, or expires within 30 days."""
+        return self.days_until_expiry <= EXPIRY_WARNING_DAYS
+
     def describe_certificate_problem(self) -> str | None:
         """Return a warning if the files on disk cannot be used, or the certificate expires within 30 days.
 
         Otherwise return None.
         """
         days = self.days_until_expiry
-        if self.watch.reload_problem or days > EXPIRY_WARNING_DAYS:
+        if self.watch.reload_problem or not self.is_expiring:
             return self.watch.reload_problem
         when = f"expires in {days} days" if days >= 0 else "has expired, so the other members refuse this node"
         return f"its certificate {when}: swoosh certs renew"

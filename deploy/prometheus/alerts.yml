@@ -122,14 +122,14 @@ groups:
             it causes delays of {{ $value | humanizeDuration }}.
           runbook: docs/troubleshooting.md#a-node-is-slow
       - alert: SwooshCertificateExpires
-        expr: swoosh_certificate_left_seconds < 2592000
+        expr: swoosh_certificate_left_seconds and swoosh_certificate_expiring == 1
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           runbook: docs/troubleshooting.md#a-certificate-expires
       - alert: SwooshCallerCertificateExpires
-        # Certificates that are renewed automatically are short-lived, so this alert comes later.
-        expr: swoosh_caller_certificate_left_seconds < 604800
+        # The node decides, since the time for a warning depends on the certificate's lifetime.
+        expr: swoosh_caller_certificate_left_seconds and swoosh_caller_certificate_expiring == 1
         labels: {severity: warning}
         annotations:
           summary: "The certificate that {{ $labels.instance }} shows to callers expires in {{ $value | humanizeDuration }}."

@@ -78,12 +78,23 @@ tests:
   - name: a certificate for callers may be short-lived
     interval: 5s
     input_series:
-      - {series: 'swoosh_caller_certificate_left_seconds{job="swoosh", instance="a"}', values: 1728000x20}
-      - {series: 'swoosh_caller_certificate_left_seconds{job="swoosh", instance="b"}', values: 500000x20}
+      # Of a's six days, four are left. Of b's year, 20 days are left.
+      - {series: 'swoosh_caller_certificate_left_seconds{job="swoosh", instance="a"}', values: 345600x20}
+      - {series: 'swoosh_caller_certificate_expiring{job="swoosh", instance="a"}', values: 0x20}
+      - {series: 'swoosh_caller_certificate_left_seconds{job="swoosh", instance="b"}', values: 1728000x20}
+      - {series: 'swoosh_caller_certificate_expiring{job="swoosh", instance="b"}', values: 1x20}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 1m
         exp_samples: [{labels: '{alertname="SwooshCallerCertificateExpires", instance="b"}', value: 1}]
+    alert_rule_test:
+      - alertname: SwooshCallerCertificateExpires
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: swoosh, instance: b}
+            exp_annotations:
+              summary: The certificate that b shows to callers expires in 20d 0h 0m 0s.
+              runbook: docs/security.md#tls-for-callers
 
   - name: a license that is renewed may have a short grace
     interval: 5s
@@ -117,6 +128,7 @@ tests:
       - {series: 'swoosh_snapshot_check_running_seconds{job="swoosh", instance="a"}', values: 1500+5x200}
       - {series: 'swoosh_clock_ok{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_certificate_left_seconds{job="swoosh", instance="a"}', values: 86400x200}
+      - {series: 'swoosh_certificate_expiring{job="swoosh", instance="a"}', values: 1x200}
       - {series: 'swoosh_ready{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_policy_agrees{job="swoosh", instance="a"}', values: 0x200}
       - {series: 'swoosh_raft_link_broken{job="swoosh", instance="a", member="a", peer="c"}', values: 1x200}

@@ -9,6 +9,7 @@ from cluster.node.disk_space import DiskSpaceForecaster
 from cluster.raft.driver import Role
 from cluster.runtime.clock import ManualClock
 from cluster.storage.disk_usage import DiskCategory, DiskUsage
+from tests.helpers.common.caller_tls import Authority, certificate_of
 from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Caller
 
@@ -183,3 +184,15 @@ async def test_health_and_metrics_show_what_takes_the_disk(node: UnreplicatedNod
         "swoosh_store_live_bytes 500.0",
         "swoosh_disk_left_seconds 6000.0",
     } <= set((await ask.get("/metrics")).text.splitlines())
+
+
+async def test_the_metrics_say_which_certificate_the_node_warns_about(node, ask, tmp_path):
+    assert "certificate_expiring" not in (await ask.get("/metrics")).text
+    node.certificate = SimpleNamespace(expires_at=7, is_expiring=True)
+    authority = Authority(tmp_path)
+    for begins, ends, expected in ((-2, 4, 0.0), (-345, 20, 1.0)):
+        authority.issue(begins=begins, ends=ends)
+        node.caller_certificate = certificate_of(authority)
+        shown = (await ask.get("/metrics")).text.splitlines()
+        assert f"swoosh_caller_certificate_expiring {expected}" in shown
+        assert "swoosh_certificate_expiring 1.0" in shown

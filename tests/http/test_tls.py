@@ -170,9 +170,12 @@ def test_the_warning_comes_after_a_renewal_was_due(authority, days, quiet_for):
     clock = ManualClock(SystemClock().wall_us() + quiet_for * DAY_US)
     certificate = certificate_of(authority, clock)
     assert certificate.describe_certificate_problem() is None
+    assert not certificate.is_expiring
     clock.set_wall_time_us(clock.wall_us() + DAY_US + 1_000_000)
     assert "expires on" in certificate.describe_certificate_problem()
+    assert certificate.is_expiring
     clock.set_wall_time_us(clock.wall_us() + 31 * DAY_US)
+    assert certificate.is_expiring
     assert "expired on" in certificate_of(authority, clock).describe_certificate_problem(), "a node starts all the same"
 
 

@@ -180,7 +180,9 @@ def test_a_certificate_ends_with_the_first_of_its_chain(papers: Papers, tmp_path
 def test_a_warning_comes_thirty_days_before_the_end(papers: Papers, tmp_path: Path) -> None:
     home = Home(papers, tmp_path / "n1")
     assert home.renewal.describe_certificate_problem() is None
+    assert not home.renewal.is_expiring
     home.clock.set_wall_time_us(home.clock.wall_us() + 80 * DAY_US)
+    assert home.renewal.is_expiring
     assert home.renewal.describe_certificate_problem() == "its certificate expires in 20 days: swoosh certs renew"
     home.clock.set_wall_time_us(home.clock.wall_us() + 30 * DAY_US)
     assert "has expired" in (home.renewal.describe_certificate_problem() or "")

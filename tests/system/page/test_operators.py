@@ -256,7 +256,7 @@ async def test_elections_a_change_of_members_and_what_ends_soon(page, context):
     change["waiting_for"] = {"n4": f"cannot be reached: {MARKUP}"}
     license = {"id": "ours", "status": "active", "valid_until": now + 10 * day + 600, "grace_until": now + 11 * day}
     node.member_change.build_status, node.license.describe_license = lambda: change, lambda: license
-    node.caller_certificate = SimpleNamespace(expires_at=now + 20 * day + 600)
+    node.caller_certificate = SimpleNamespace(expires_at=now + 20 * day + 600, is_expiring=True)
     async with serving(node, context) as url:
         await page.goto(f"{url}#/cluster")
         elections = [re.compile(r"Term 5: n1 was elected.*\d\d:\d\d"), re.compile("Term 3: n2 was elected.*unknown")]
