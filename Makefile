@@ -421,7 +421,7 @@ $(STAMP): $(BIN)/uv pyproject.toml uv.lock
 	@UV_PROJECT_ENVIRONMENT=.venv $(LOCKED) sh -c '$(UV_SYNC) $$(rm $@ 2>/dev/null || echo --reinstall) && touch $@'
 
 .PHONY: test-tools
-test-tools: gitea go helm load-balancers ## Install the programs that the slow suite drives: Gitea, Go, Helm, Traefik, Caddy, and from npm a coding agent, an inspector of MCP servers, axe-core, Mocha, and tools for the API description
+test-tools: gitea go helm load-balancers ## Install the programs that the slow suite drives: Gitea, Go, Helm, Traefik, Caddy, HAProxy 3, and from npm a coding agent, an inspector of MCP servers, axe-core, Mocha, and tools for the API description
 	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.182.0 @modelcontextprotocol/inspector@2.19.0 axe-core@4.14.2
 	@$(NPM_INSTALL) $(TOOLS)/mocha mocha@12.0.3
 	@$(NPM_INSTALL) $(TOOLS)/openapi openapi-typescript@7.13.0 typescript@5.9.3 @types/node@26.6.13 @redocly/cli@2.101.1
@@ -444,9 +444,10 @@ helm: ## Install Helm from conda-forge for the tests of the chart, unless it is 
 	@$(call conda_install,helm,kubernetes-helm=4.2.0)
 
 .PHONY: load-balancers
-load-balancers: ## Install Traefik and Caddy from conda-forge for the tests of their configurations, unless they are on PATH; needs micromamba
+load-balancers: ## Install Traefik and Caddy from conda-forge, unless they are on PATH, and Debian 13's HAProxy 3, for the tests of their configurations; needs micromamba and mmdebstrap
 	@$(call conda_install,traefik,traefik=3.7.1)
 	@$(call conda_install,caddy,caddy=2.11.2)
+	@sh .ci/install-haproxy3 $(TOOLS)/haproxy3
 
 .PHONY: clean
 clean: ## Remove caches and what runs left behind; keeps .venv

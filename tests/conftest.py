@@ -52,7 +52,7 @@ os.umask(0o022)
 
 become_scratch_user()
 
-pytest_plugins = ["tests.helpers.suites"]
+pytest_plugins = ["tests.helpers.suites", "tests.helpers.haproxy"]
 
 
 def pytest_sessionstart() -> None:

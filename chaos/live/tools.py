@@ -20,6 +20,7 @@ SOURCES = {
     "mocha": "make test-tools",
     "traefik": "make test-tools",
     "caddy": "make test-tools",
+    "haproxy3": "make test-tools",
     "promtool": "Debian: prometheus",
     "systemd-analyze": "Debian: systemd",
     "restate-server": "npm install --global @restatedev/restate-server",

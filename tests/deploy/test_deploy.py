@@ -52,6 +52,7 @@ TOO_MANY = "this address sent more requests a second than SWOOSH_LB_RATE_PER_IP 
 
 
 @needs("haproxy")
+@pytest.mark.usefixtures("each_haproxy")
 @pytest.mark.parametrize(
     ("path", "variables"),
     [(HAPROXY, {}), (HAPROXY, {"SWOOSH_LB_LEADER_BIND": ":8081"}), (CLUSTERS, {}), (MIRROR, {})],
@@ -168,12 +169,30 @@ def test_hadolint_reports_no_problems(tmp_path: Path) -> None:
 
 def test_the_image_keeps_the_contract_of_v1() -> None:
     text = CONTAINERFILE.read_text()
-    assert 'CMD ["curl", "-f", "http://localhost:8080/health"]' in text
+    assert 'CMD ["curl", "-f", "--noproxy", "*", "http://localhost:8080/health"]' in text
     assert "HEALTHCHECK --interval=30s --timeout=10s --retries=3 --start-period=40s " in text
     build = f"podman build --format docker -f {CONTAINERFILE.relative_to(ROOT)} "
     assert build in text, "podman would drop the health check"
     assert re.search(r"install -y --no-install-recommends curl\b", text)
     assert re.search(r"^USER [1-9]\d*:[1-9]\d*$", text, re.MULTILINE), "not root"
+
+
+def test_the_image_has_bytecode_and_one_base_for_both_stages() -> None:
+    _, build, final = re.split(r"^FROM ", CONTAINERFILE.read_text(), flags=re.MULTILINE)
+    assert build.split()[0] == final.split()[0], "the virtual environment refers to the base image's Python"
+    assert "UV_COMPILE_BYTECODE=1" in build
+    assert re.search(r'^RUN python3 -m compileall .*"stdlib"', final, re.MULTILINE)
+
+
+def test_each_curl_in_a_container_passes_by_its_proxy() -> None:
+    calls = [
+        line
+        for path in (CONTAINERFILE, *DEPLOY.rglob("*.sh"), *DEPLOY.rglob("*.yaml"))
+        for line in path.read_text().splitlines()
+        if re.search(r"^[^#]*\bcurl\b.*://", line)
+    ]
+    assert calls
+    assert [call for call in calls if not re.search(r"--noproxy\W+\*", call)] == []
 
 
 def test_the_image_has_git_for_the_helper() -> None:

@@ -96,6 +96,7 @@ def test_the_compose_file_keeps_the_contract_of_the_guide(tmp_path):
     for service in (services["swoosh"], *nodes):
         check = service["healthcheck"]["test"]
         assert (check[:2], check[-1]) == (["CMD", "curl"], "http://127.0.0.1:8080/health/live")
+        assert "--noproxy *" in " ".join(check)
     for node in nodes:
         assert "/app/data" in [volume["target"] for volume in node["volumes"]]
         assert node["environment"]["SWOOSH_LISTEN_ADDR"] == ":8080"
@@ -324,6 +325,7 @@ class EchoCaller(BaseHTTPRequestHandler):
 @pytest.mark.system
 @needs_linux
 @needs("haproxy")
+@pytest.mark.usefixtures("each_haproxy")
 @pytest.mark.parametrize(("plain_http", "is_ours"), [("anybody", True), ("nobody", True), ("nobody", False)])
 def test_the_load_balancer_follows_the_nodes_tls(tmp_path, plain_http, is_ours):
     node = ThreadingHTTPServer(("127.0.0.1", find_free_port()), EchoCaller)

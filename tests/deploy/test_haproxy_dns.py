@@ -27,7 +27,7 @@ ADDRESSES = {"a.test": "127.0.0.11", "b.test": "127.0.0.12", "c.test": "127.0.0.
 NODE_VARIABLES = {"haproxy.cfg": "SWOOSH_LB_NODE", "mirror.cfg": "SWOOSH_NODE"}
 is_request_held = threading.Event()
 
-pytestmark = [needs("haproxy", "unshare", "ip"), pytest.mark.system]
+pytestmark = [needs("haproxy", "unshare", "ip"), pytest.mark.system, pytest.mark.usefixtures("each_haproxy")]
 
 
 @pytest.mark.extended

@@ -40,8 +40,8 @@ def pytest_configure(config):
     if config.option.markexpr == FAST:
         os.environ["PATH"] = str(link_basic_programs(Path.home() / ".basic-programs"))
     else:
-        from_conda = (TEST_TOOLS / name / "bin" for name in ("go", "traefik", "caddy"))
-        folders = (TEST_TOOLS / "mocha/node_modules/.bin", os.environ["PATH"], *from_conda)
+        installed = (TEST_TOOLS / name / "bin" for name in ("go", "traefik", "caddy", "haproxy3"))
+        folders = (TEST_TOOLS / "mocha/node_modules/.bin", os.environ["PATH"], *installed)
         os.environ["PATH"] = os.pathsep.join(map(str, folders))
 
 

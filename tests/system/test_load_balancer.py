@@ -29,7 +29,7 @@ from swoosh.client import Accepted, Client
 from tests.helpers.needs import needs
 from tests.system.conftest import Found, Start
 
-pytestmark = needs("haproxy")
+pytestmark = [needs("haproxy"), pytest.mark.usefixtures("each_haproxy")]
 
 DEADLINE = 60.0
 

@@ -12,7 +12,7 @@ from aiohttp.test_utils import RawTestServer
 from chaos.live.outside import Haproxy
 from tests.helpers.needs import needs
 
-pytestmark = needs("haproxy")
+pytestmark = [needs("haproxy"), pytest.mark.usefixtures("each_haproxy")]
 
 
 class StandInNode:
