@@ -62,7 +62,9 @@ def test_all_files_name_the_same_python() -> None:
         "README.md": f"Python {version}",
         ".ci/create-venv": f"python{version}",
         "deploy/container/Containerfile": f"FROM python:{version}-",
-        "deploy/ansible/playbook.yaml": f"default('python{version}')",
+        "deploy/ansible/find-python.sh": f"examine python{version};",
+        "deploy/ansible/download-python.sh": f"cpython-{version}-linux",
+        "deploy/ansible/unpack-python.sh": f"realpath bin/python{version}\n",
     }
     assert [name for name, text in expected.items() if text not in (ROOT / name).read_text(encoding="utf-8")] == []
 

@@ -6,4 +6,8 @@
 #
 # With pipelining, Ansible writes no key into a temporary file.
 export ANSIBLE_PIPELINING=1 ANSIBLE_DISPLAY_SKIPPED_HOSTS=0
-exec ansible-playbook -i generated/inventory.yaml -i inventory.yaml generated/playbook.yaml "$@"
+DOWNLOADS=$(mktemp -d)
+export DOWNLOADS
+trap 'rm -rf "$DOWNLOADS"' EXIT
+trap 'exit 130' HUP INT TERM
+ansible-playbook -i generated/inventory.yaml -i inventory.yaml generated/playbook.yaml "$@"

@@ -36,7 +36,7 @@
   become: true
   gather_facts: false
   vars:
-    python: "{{ swoosh_python | default('python3.14') }}"
+    release_users: "{{ cluster_services | selectattr('machine', '==', inventory_hostname) | map(attribute='release_user') | select | unique | list }}"
   tasks:
     - ansible.builtin.import_tasks: tasks/install.yaml
 

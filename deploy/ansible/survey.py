@@ -2,7 +2,7 @@
 
     survey.py ETC_FOLDER UNIT_FOLDER RELEASE DESCRIPTION
 
-DESCRIPTION is JSON in base64, with the `users` and the `services` of this machine. This script changes nothing.
+DESCRIPTION is JSON in base64, with the `services` of this machine. This script changes nothing.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ from __future__ import annotations
 import base64
 import hashlib
 import json
-import pwd
 import shutil
 import subprocess
 import sys
@@ -48,13 +47,12 @@ def main() -> None:
     """Print the differences."""
     etc, units, release = map(Path, sys.argv[1:4])
     wanted = json.loads(base64.b64decode(sys.argv[4]))
-    users = {each.pw_name for each in pwd.getpwall()}
     found: dict[str, list[str]] = {key: [] for key in ("outdated", "down", "altered", "bundles", "packages")}
     for service in wanted["services"]:
         bundles = [each["path"] for each in service["bundles"] if not is_bundle_intact(each)]
         has_units = all(has_content([units / name], digest) for name, digest in service["unit_digests"].items())
         is_intact = has_units and not bundles and is_unit("enabled", service["unit"])
-        started_with = [service["digest"], release.resolve().name] if service["uses_release"] else [service["digest"]]
+        started_with = [service["digest"], release.resolve().name] if service["release_user"] else [service["digest"]]
         is_applied = read_lines(etc / "applied" / service["unit"]) == started_with
         is_active = is_unit("active", service["unit"])
         if not (is_intact and is_applied and is_active):
@@ -65,7 +63,6 @@ def main() -> None:
             found["altered"].append(service["unit"])
         found["bundles"] += bundles
         found["packages"] += [package for program, package in service["programs"].items() if not shutil.which(program)]
-    found["users"] = [name for name in wanted["users"] if name not in users]
     found["machines"] = [line.removeprefix("machine ") for line in read_lines(etc / "machines")]
     found["revision"] = read_lines(etc / "revision")
     json.dump(found, sys.stdout)

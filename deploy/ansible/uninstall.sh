@@ -10,8 +10,8 @@ fi
 
 for unit in $2; do rm -f "/etc/systemd/system/$unit"; done
 systemctl daemon-reload
-rmdir "/opt/$prefix/releases" "/opt/$prefix" "/etc/$prefix/files" 2> /dev/null || true
-echo "The services, their keys and the release are removed."
+rmdir "/opt/$prefix/releases" "/opt/$prefix/pythons" "/opt/$prefix" "/etc/$prefix/files" 2> /dev/null || true
+echo "The services, their keys, the release and any Python that apply has brought are removed."
 
 # The number of a deleted user would go to the next new one, who could then read the data.
 for user in $3; do

@@ -137,6 +137,19 @@ or `backup`. For example, `overrides: {node: {deploy: {resources: {limits: {memo
 for memory or CPU, and `apply` sets up no firewall. To change a unit, add a drop-in with `systemctl edit` on its
 machine. `apply` leaves that drop-in alone.
 
+### Python under systemd
+
+On each machine, `apply` takes the first of these: the Python that `swoosh_python` names, the one that it has brought
+earlier, and the command `python3.14`. Otherwise, or if the brought one is damaged, it brings a new one.
+
+It downloads that Python with uv, which is installed with SWOOSH, in the build for the machine's processor. The
+download comes from GitHub. To use a proxy, set `HTTPS_PROXY` on the workstation. To use a mirror, set
+`UV_PYTHON_INSTALL_MIRROR` to its address, which may begin with `file://`.
+
+The system's updates do not reach a brought Python. To replace it by the newest 3.14 that uv knows, delete the link
+`/opt/swoosh/pythons/current` on each machine, and apply. The nodes keep running until `apply` restarts them. `apply`
+removes a brought Python once no service uses it, and when you uninstall.
+
 ### What `apply` refuses
 
 [`apply`](../deploy.md#change-it) guards against three mistakes:

@@ -19,7 +19,9 @@
 # What differs:
 # - The machines are systemd-nspawn containers in namespaces and a cgroup of their own, with no route out. They share the kernel,
 #   clock and page cache, so a power cut loses no unsynced write. Limits on memory and CPU have no effect. It is no sandbox.
-# - The base image is Debian 12, and already has what the build would download. Its Python 3.14, and that of the machines, is from conda-forge.
+# - The base image is Debian 13 with conda-forge's Python, and already has what the build would download.
+# - No machine has a Python 3.14 of its own. The command `swoosh` runs on conda-forge's, which is in /share. In place of its
+#   own download, uv gets an archive of that Python.
 set -euo pipefail
 umask 022
 
@@ -28,19 +30,29 @@ verb=$1 dir=$(realpath -m "$2") this=$(realpath "$0")
 shift 2
 root=$dir/root run=$dir/run
 
+# install_python FOLDER PATH: the Python in FOLDER will be run at PATH.
 install_python() {
-    micromamba create --quiet --yes --prefix "$1/opt/python" --relocate-prefix /opt/python --always-copy \
+    micromamba create --quiet --yes --prefix "$1" --relocate-prefix "$2" --always-copy \
         --override-channels --channel conda-forge python=3.14 pip
-    ln -s /opt/python/bin/python3.14 "$1/usr/local/bin/"
+}
+
+offer_python_to_uv() {
+    rm -rf "$dir/share/python"
+    install_python "$dir/share/python" /share/python
+    tar -C "$dir/share" -czf "$dir/share/python.tar.gz" python
+    cat > "$dir/share/downloads.json" <<END
+{"cpython-3.14.0-linux-$(uname -m)-gnu": {"name": "cpython", "major": 3, "minor": 14, "patch": 0, "os": "linux", "libc": "gnu",
+    "arch": {"family": "$(uname -m)"}, "url": "file:///share/python.tar.gz"}}
+END
 }
 
 install_debian() {
     local packages=systemd,systemd-sysv,dbus,docker.io,docker-cli,docker-compose,docker-registry,openssh-server,openssh-client
     packages+=,iproute2,iptables,procps,sudo,curl,ca-certificates,git,python3-venv,python3-apt,prometheus,ansible-core,haproxy,bubblewrap
-    rm -rf "$root"
+    rm -rf "$root" "$dir/uv.lock"
     mmdebstrap --variant=apt --keyring=/usr/share/keyrings/debian-archive-keyring.gpg --dpkgopt=force-unsafe-io \
         --include="$packages" trixie "$root" >&2
-    install_python "$root"
+    offer_python_to_uv
     cd "$root"
     mkdir -p etc/systemd/system/docker-registry.service.d root/.ssh
     rm -f etc/hostname var/lib/dbus/machine-id
@@ -56,20 +68,21 @@ install_debian() {
     ssh-keygen -q -t ed25519 -N '' -C machines -f root/.ssh/id_ed25519
     cp root/.ssh/id_ed25519.pub root/.ssh/authorized_keys
     echo "* $(cat etc/ssh/ssh_host_ed25519_key.pub)" > etc/ssh/ssh_known_hosts
-    printf '#!/bin/sh\nPYTHONPATH=/share/python exec python3.14 /share/python/bin/swoosh "$@"\n' > usr/local/bin/swoosh
+    printf '#!/bin/sh\nPYTHONPATH=/share/site exec /share/python/bin/python3.14 /share/site/bin/swoosh "$@"\n' > usr/local/bin/swoosh
     chmod +x usr/local/bin/swoosh
     for unit in systemd-sysctl.service systemd-binfmt.service {console-getty,prometheus,haproxy}.service {apt-daily,apt-daily-upgrade,fstrim}.timer; do
         ln -sf /dev/null "etc/systemd/system/$unit"
     done
-    touch "$dir/installed"
+    cp "$this" "$dir/installed"
 }
 
 # Stands in for the Containerfile's base image.
 make_base_image() {
     local base=$dir/base
     rm -rf "$base" "$dir/venv"
-    mmdebstrap --variant=apt --dpkgopt=force-unsafe-io --include=ca-certificates,netbase,curl,git,haproxy,openssh-client bookworm "$base" >&2
-    install_python "$base"
+    mmdebstrap --variant=apt --keyring=/usr/share/keyrings/debian-archive-keyring.gpg --dpkgopt=force-unsafe-io \
+        --include=ca-certificates,netbase,curl,git,haproxy,openssh-client trixie "$base" >&2
+    install_python "$base/opt/python" /opt/python
     ln -s /opt/python/bin/{python3,pip} "$base/usr/local/bin/"
     pip download --quiet --dest "$base/wheels" "$(grep -o 'uv==[0-9.]*' deploy/container/Containerfile)"
     UV_PROJECT_ENVIRONMENT=$dir/venv uv sync --quiet --cache-dir "$base/root/.cache/uv" --python 3.14 \
@@ -115,7 +128,7 @@ up)
     [ ! -e "$dir/cgroup" ] || { echo "Run down first." >&2; exit 2; }
     rm -rf "$run"
     mkdir -p "$run" "$dir/share"
-    [ -e "$dir/installed" ] || (install_debian)
+    cmp -s "$this" "$dir/installed" || (install_debian)
     cgroup=$(mktemp -d "$(findmnt -fnt cgroup2 -o TARGET)$(sed -n 's/^0:://p' /proc/self/cgroup)/machines-XXXXXX")
     echo "$cgroup" > "$dir/cgroup"
     (
@@ -139,22 +152,23 @@ inside)
     for n in $(seq 0 "$1"); do machine "$n" & done
     wait ;;
 install)
-    uv pip install --quiet --reinstall-package swoosh --link-mode copy --python-version 3.14 --target "$dir/share/python" '.[otel]'
+    uv pip install --quiet --reinstall-package swoosh --link-mode copy --python-version 3.14 --target "$dir/share/site" '.[otel]'
     # pysyncobj has no wheel of its own, and is pure Python.
-    pip freeze --path "$dir/share/python" | grep -i ^pysyncobj | xargs pip wheel --quiet --use-pep517 --no-deps --wheel-dir "$dir/share/wheels"
-    pip freeze --path "$dir/share/python" --exclude swoosh --exclude pysyncobj |
+    pip freeze --path "$dir/share/site" | grep -i ^pysyncobj | xargs pip wheel --quiet --use-pep517 --no-deps --wheel-dir "$dir/share/wheels"
+    pip freeze --path "$dir/share/site" --exclude swoosh --exclude pysyncobj |
         xargs pip download --quiet --no-deps --only-binary :all: --python-version 3.14 --dest "$dir/share/wheels" ;;
 image)
     cmp -s uv.lock "$dir/uv.lock" || make_base_image
     "$this" run "$dir" m0 sh -ec '
         docker import --change "ENV PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels UV_OFFLINE=1 LANG=C.UTF-8 PATH=/usr/local/bin:/usr/sbin:/usr/bin:/opt/python/bin" \
-            /share/base.tar python:3.14-slim-bookworm
+            /share/base.tar python:3.14-slim-trixie
         docker build --quiet --file /checkout/deploy/container/Containerfile --tag registry.example/swoosh:1 /checkout
         docker push --quiet registry.example/swoosh:1' ;;
 run)
     init=$(head -1 "$(cat "$dir/cgroup")/$1/payload/init.scope/cgroup.procs")
     shift
-    exec nsenter --target "$init" --all env -i -C /root HOME=/root LANG=C.UTF-8 PATH=/usr/local/bin:/usr/sbin:/usr/bin "$@" ;;
+    exec nsenter --target "$init" --all env -i -C /root HOME=/root LANG=C.UTF-8 PATH=/usr/local/bin:/usr/sbin:/usr/bin \
+        UV_PYTHON_DOWNLOADS_JSON_URL=/share/downloads.json "$@" ;;
 off)
     cgroup=$(cat "$dir/cgroup")
     touch "$run/$1/off"

@@ -17,6 +17,7 @@ from uuid import uuid4
 import pytest
 
 from tests.deploy.directories import edit, make_directory, prepare, read_yaml
+from tests.deploy.python_downloads import offer_python
 from tests.helpers.needs import needs
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1800), needs("curl")]
@@ -114,6 +115,7 @@ class Machines:
         (release / "bin").mkdir(parents=True)
         (release / "bin/python").symlink_to(sys.executable)
         (generated / "release.py").write_text("")
+        edit(generated / "find-python.sh", "/home/* | /root/* | ", "")  # the tests' own Python may be there
         (folder / "etc/systemd/system").mkdir(parents=True)
         own = {
             "ansible_become": False,
@@ -215,7 +217,33 @@ def test_a_node_that_has_exited_is_not_waited_for_and_its_log_is_shown(machines)
 def test_a_machine_without_the_right_python_stops_apply_before_any_restart(machines):
     machines.arguments += ["--extra-vars", "swoosh_python=python0.1"]
     assert machines.apply(seconds=0) == (False, [])
-    assert "python0.1 is missing, or is not Python 3.14. Install that" in machines.output
+    assert "python0.1 is missing, or is not Python 3.14. Correct swoosh_python" in machines.output
+
+
+@pytest.mark.parametrize("machines", [SYSTEMD], indirect=True)
+def test_a_machine_without_python_gets_one_once_and_uninstall_removes_it(machines, tmp_path):
+    (tmp_path / "bin/python3.14").symlink_to(shutil.which("false"))
+    machines.arguments += ["--extra-vars", "swoosh_python="]
+    machines.variables |= offer_python(tmp_path / "offered")
+    archive = (tmp_path / "offered/python.tar.gz").rename(tmp_path / "hidden")
+    assert machines.apply() == (False, [])
+    assert "because python3.14 is missing" in machines.output and "set UV_PYTHON_INSTALL_MIRROR" in machines.output
+
+    archive.rename(tmp_path / "offered/python.tar.gz")
+    pythons = tmp_path / "opt/swoosh/pythons"
+    (pythons / "3.14-half").mkdir(parents=True)
+    [in_release] = tmp_path.glob("opt/swoosh/releases/*/bin/python")
+    in_release.unlink()
+    in_release.symlink_to(pythons / "current/bin/python3.14")
+    assert machines.apply() == (True, ORDER)
+    brought = {pythons / "current", (pythons / "current").resolve()}
+    assert set(pythons.iterdir()) == brought
+
+    (tmp_path / "offered/python.tar.gz").unlink()
+    assert machines.apply(seconds=0) == (True, [])
+    assert set(pythons.iterdir()) == brought
+    machines.arguments += ["--tags", "uninstall"]
+    assert machines.apply()[0] and not (tmp_path / "opt/swoosh").exists()
 
 
 @pytest.mark.parametrize("machines", ["swarm"], indirect=True)

@@ -4,6 +4,8 @@ import os
 import subprocess
 import sys
 import zipfile
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 
@@ -13,11 +15,13 @@ from tests.helpers.needs import needs
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 
 
-def test_an_installation_counts_only_if_it_is_as_built_and_a_new_one_leaves_it_alone(tmp_path):
-    def run(verb):
-        command = [sys.executable, find_deploy_path("ansible/release.py"), verb, release]
-        return subprocess.check_output(command, env=os.environ | {"PIP_NO_INDEX": "1"}, text=True)
+def run_release_script(*words):
+    command = [sys.executable, find_deploy_path("ansible/release.py"), *words]
+    return subprocess.run(command, env=os.environ | {"PIP_NO_INDEX": "1"}, capture_output=True, text=True, check=False)
 
+
+def make_release_source(tmp_path):
+    """Return the path of a release whose command fails while the file `broken` exists."""
     release = tmp_path / "0123"
     (source := tmp_path / "0123.source").mkdir()
     (source / "constraints.txt").touch()
@@ -27,6 +31,16 @@ def test_an_installation_counts_only_if_it_is_as_built_and_a_new_one_leaves_it_a
         wheel.writestr("swoosh-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n")
         wheel.writestr("swoosh-1.dist-info/entry_points.txt", "[console_scripts]\nswoosh = library:main\n")
         wheel.writestr("swoosh-1.dist-info/RECORD", "")
+    return release
+
+
+def test_an_installation_counts_only_if_it_is_as_built_and_a_new_one_leaves_it_alone(tmp_path):
+    def run(verb):
+        done = run_release_script(verb, release)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    release = make_release_source(tmp_path)
     assert run("check") == "this release is not installed"
     (in_use := tmp_path / "0123-old").mkdir()
     (in_use / "contents").touch()
@@ -44,6 +58,22 @@ def test_an_installation_counts_only_if_it_is_as_built_and_a_new_one_leaves_it_a
     contents = release / "contents"
     contents.write_text(f"/usr/bin/python3.0 3.0\n{contents.read_text().partition(chr(10))[2]}")
     assert run("check").startswith("it was not built with")
+
+
+@pytest.mark.needs_root
+def test_an_installation_is_used_only_if_the_services_user_can_run_it():
+    with TemporaryDirectory() as name:  # only root can enter it
+        release = make_release_source(Path(name))
+        refused = run_release_script("build", release, "nobody")
+        assert refused.returncode == 1
+        assert "the user nobody cannot run it" in refused.stderr
+        assert os.listdir(name) == ["0123.source"]
+
+        os.chmod(name, 0o755)
+        assert run_release_script("build", release, "nobody").returncode == 0
+        assert run_release_script("check", release, "nobody").stdout == ""
+        os.chmod(name, 0o700)
+        assert run_release_script("check", release, "nobody").stdout.startswith("the user nobody cannot run it")
 
 
 @pytest.mark.needs_root

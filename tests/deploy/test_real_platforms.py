@@ -136,6 +136,20 @@ def check_systemd():
     check_monitoring_and_chaos("m2")
 
 
+def check_brought_python():
+    def find_nodes_python():
+        return run("m1", "readlink /proc/$(systemctl show -p MainPID --value swoosh@node-1)/exe").strip()
+
+    run("m1", "command -v python3.14", code=127)
+    first = find_nodes_python()
+    assert first.startswith("/opt/swoosh/pythons/3.14-")
+    run("m1", "rm /opt/swoosh/pythons/current/lib/python3.14/this.py")
+    assert "is damaged" in run("m2", "UV_PYTHON_DOWNLOADS_JSON_URL=/missing c/apply", code=2)
+    assert find_nodes_python() == first
+    run("m2", "c/apply")
+    run("m1", f"test -e {find_nodes_python()}; test ! -e {first}")
+
+
 def check_rehearsal_under_systemd():
     def describe_first_cluster():
         units = "'swoosh@*' swoosh-balancer swoosh-helper"
@@ -158,6 +172,7 @@ def check_rehearsal_under_systemd():
     assert "again: name: staging" in run("m2", "renamed/apply", code=2)
     run("m2", "c/apply; s/apply --tags uninstall; swoosh status --cluster c; ls /var/lib/swoosh_staging/*/node-2")
     assert describe_first_cluster() == before
+    run("m1", "test ! -e /opt/swoosh_staging")
 
 
 def check_ssh_after_a_power_cut():
@@ -178,6 +193,7 @@ def test_each_platform_is_monitored_and_survives_faults_and_mistakes():
         check_swarm()
         check_loss_of_the_only_manager()
         check_systemd()
+        check_brought_python()
         check_rehearsal_under_systemd()
         check_ssh_after_a_power_cut()
     finally:

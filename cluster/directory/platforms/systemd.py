@@ -17,6 +17,7 @@ from typing import Annotated, Any
 
 import msgspec
 from msgspec.structs import replace
+from uv import find_uv_bin
 
 from cluster.config import packaged_chart
 from cluster.config.values import Address, Misconfigured, format_address, is_host_and_port, parse_address, require_host
@@ -94,6 +95,15 @@ class SystemdSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Return the user that runs HAProxy, and so can read the key for TLS."""
         return "haproxy" if self.name == _DEFAULT_NAME else f"{self.prefix}-balancer"
 
+    @property
+    def release_users(self) -> Mapping[ServiceKind, str]:
+        """Return the user of each service that runs SWOOSH. `nobody` stands for the backups' dynamic user."""
+        return {
+            ServiceKind.NODE: self.prefix,
+            ServiceKind.HELPER: f"{self.prefix}-helper",
+            ServiceKind.BACKUP: "nobody",
+        }
+
     def locate_bundle(self, bundle: Bundle) -> str:
         """Return the folder of ``bundle`` on the machines."""
         return f"/etc/{self.prefix}/files/{bundle.name}"
@@ -156,8 +166,8 @@ class Systemd(Platform):
         machines = _list_machines(deployment)
         return f"""\
 # Ansible's inventory for this cluster. After a change, run ./apply, which takes the options of ansible-playbook.
-# The nodes' machines are added by themselves. Variables such as ansible_user work as usual, and swoosh_python names
-# the path of Python 3.14, if that is not the command python3.14.
+# The nodes' machines are added by themselves. Variables such as ansible_user work as usual.
+# apply brings Python 3.14 to a machine that lacks the command python3.14. To use another, set swoosh_python to its path.
 all:
   vars:
     # Without keepalives, apply would keep waiting for a machine that has lost power.
@@ -279,6 +289,8 @@ all:
             "cluster_port": settings.port,
             "cluster_wheel": wheel,
             "cluster_release": release,
+            "cluster_pythons": f"/opt/{settings.prefix}/pythons",
+            "cluster_uv": find_uv_bin(),
             "cluster_warnings": list(_list_warnings(cluster, settings)),
             "cluster_services": [_describe_service(cluster, settings, each, units, files) for each in services],
         }
@@ -439,7 +451,7 @@ def _describe_service(
         "node": node.name if node else None,
         "address": f"{node.name}={format_address(node.http)}" if node else None,
         "is_leaving": bool(service.node and service.node.is_leaving),
-        "uses_release": service.kind is not ServiceKind.BALANCER,
+        "release_user": settings.release_users.get(service.kind),
         "programs": _PACKAGES_BY_PROGRAM.get(service.kind, {}),
         "unit": f"{service.name}.{'timer' if f'{stem}.timer' in units else 'service'}",
         "unit_files": list(units),

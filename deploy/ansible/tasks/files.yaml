@@ -1,13 +1,4 @@
 # Installs what survey.py has `found` missing or altered.
-- name: Create the users
-  ansible.builtin.user:
-    name: "{{ item }}"
-    system: true
-    home: /var/lib/{{ item }}
-    create_home: false
-    shell: /usr/sbin/nologin
-  loop: "{{ found.users }}"
-
 - name: Install packages
   ansible.builtin.command:
     cmd: sh -s {{ found.packages | join(' ') }}

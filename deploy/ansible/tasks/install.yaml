@@ -9,17 +9,24 @@
     quiet: true
   run_once: true
 
-- name: Check that the machine has Python 3.14
-  ansible.builtin.shell: |
-    {{ python | quote }} -c 'import sys; sys.exit(sys.version_info[:2] != (3, 14))' && exit
-    echo {{ python | quote }} "is missing, or is not Python 3.14. Install that, or set swoosh_python in inventory.yaml to its path." >&2
-    exit 1
-  changed_when: false
-  check_mode: false
+- ansible.builtin.import_tasks: python.yaml
+
+- name: List the users
+  ansible.builtin.getent:
+    database: passwd
+
+- name: Create the users
+  ansible.builtin.user:
+    name: "{{ item }}"
+    system: true
+    home: /var/lib/{{ item }}
+    create_home: false
+    shell: /usr/sbin/nologin
+  loop: "{{ cluster_users | reject('in', ansible_facts.getent_passwd) | list }}"
 
 - name: Check the installation
   ansible.builtin.command:
-    argv: ["{{ python }}", "-", check, "{{ cluster_release }}"]
+    argv: "{{ [python, '-', 'check', cluster_release] + release_users }}"
     stdin: "{{ lookup('file', 'release.py') }}"
   register: installation
   changed_when: false
@@ -38,7 +45,7 @@
 
     - name: Install Python's venv
       ansible.builtin.shell:
-        cmd: "{{ python }} -c 'import ensurepip' 2> /dev/null || sh -s python3.14-venv"
+        cmd: "{{ python | quote }} -c 'import ensurepip' 2> /dev/null || sh -s python3.14-venv"
         stdin: "{{ lookup('file', 'packages.sh') }}"
       register: venv
       changed_when: venv.stdout | length > 0
@@ -50,15 +57,15 @@
         mode: "0644"
         directory_mode: "0755"
 
-    - name: Install the wheel
+    - name: Install the wheel, and try it as the services' users
       ansible.builtin.command:
-        argv: ["{{ python }}", "-", build, "{{ cluster_release }}"]
+        argv: "{{ [python, '-', 'build', cluster_release] + release_users }}"
         stdin: "{{ lookup('file', 'release.py') }}"
+      any_errors_fatal: true
 
 - name: Compare the machine with the directory
   vars:
     wanted:
-      users: "{{ cluster_users }}"
       services: "{{ cluster_services | selectattr('machine', '==', inventory_hostname) | list }}"
   ansible.builtin.command:
     argv: ["{{ python }}", "-", "/etc/{{ cluster_prefix }}", /etc/systemd/system, "{{ cluster_release }}", "{{ wanted | to_json | b64encode }}"]
@@ -77,5 +84,5 @@
     down: "{{ services | selectattr('unit', 'in', differences.down) | list }}"
 
 - name: Install what is missing or altered
-  when: (found.outdated + found.users + found.packages) | length > 0
+  when: (found.outdated + found.packages) | length > 0
   ansible.builtin.include_tasks: files.yaml

@@ -1,4 +1,4 @@
-- name: Remove other services, keys and releases, but no data
+- name: Remove other services, keys, releases and Pythons, but no data
   vars:
     wanted: "{{ [] if 'uninstall' in ansible_run_tags else cluster_services | selectattr('machine', '==', inventory_hostname) | list }}"
     paths: "{{ wanted | map(attribute='bundles') | flatten | map(attribute='path') | list }}"
@@ -26,6 +26,13 @@
       case " {{ paths | join(' ') }} $release $environment " in *" $path "*) continue ;; esac
       [ -e "$path" ] || [ -L "$path" ] || continue
       rm -f "$path/installed" # a release before 0.14.0 trusts this file
+      rm -r "$path"
+      echo "$path"
+    done
+    python=$(readlink -f "$release/bin/python" || true)
+    for path in {{ cluster_pythons }}/*; do
+      [ -e "$path" ] || [ -L "$path" ] || continue
+      case $python in "$(readlink -f "$path")"/*) continue ;; esac
       rm -r "$path"
       echo "$path"
     done

@@ -28,7 +28,7 @@
       fi
       {
         echo {{ service.digest }}
-        {% if service.uses_release %}
+        {% if service.release_user %}
         basename "$(readlink -f {{ cluster_release }})"
         {% endif %}
       } > /etc/{{ cluster_prefix }}/applied/{{ service.unit }}
