@@ -24,13 +24,4 @@ done
 echo "Folders that inventory.yaml names under disks stay too."
 [ ! -e "/var/lib/$prefix-backup" ] || echo "The backups in $(realpath "/var/lib/$prefix-backup") stay."
 echo "/etc/$prefix stays, with the record of what was last applied. It has no secrets."
-
-# An apply before 0.14.0 left this service running when it installed the package. Unless it was configured, it serves nothing.
-if systemctl is-active --quiet haproxy.service; then
-    if changes=$(dpkg --verify haproxy 2>&1) && ! echo "$changes" | grep -q ' c /' && [ ! -e /etc/systemd/system/haproxy.service.d ]; then
-        systemctl disable --quiet --now haproxy.service
-    else
-        echo "haproxy.service keeps running, because it has a configuration that is not this cluster's."
-    fi
-fi
 echo "Packages that apply has installed stay: it uses python3.14-venv, haproxy, git and bubblewrap."

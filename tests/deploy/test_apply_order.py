@@ -87,7 +87,6 @@ class Machines:
         for name, text in {
             "systemctl": SYSTEMCTL,
             "systemd-run": "#!/bin/sh\n",
-            "dpkg": "#!/bin/sh\nexit 1\n",
             "journalctl": '#!/bin/sh\necho "the log of $2"\n',
             "ss": SS,
         }.items():

@@ -25,7 +25,6 @@
     for path in /etc/{{ cluster_prefix }}/files/* /opt/{{ cluster_prefix }}/releases/*; do
       case " {{ paths | join(' ') }} $release $environment " in *" $path "*) continue ;; esac
       [ -e "$path" ] || [ -L "$path" ] || continue
-      rm -f "$path/installed" # a release before 0.14.0 trusts this file
       rm -r "$path"
       echo "$path"
     done
