@@ -21,7 +21,7 @@ from cluster.cli.common.formatting import shorten_hash
 from cluster.cli.common.member_transport import direct_to_node
 from cluster.cli.common.queries import PROJECTS_PER_PAGE
 from cluster.cli.operations.reminders import iter_backup_failure, iter_limit_warnings
-from cluster.common.versions import find_majority_version, note_other_version
+from cluster.common.versions import explain_missed_activation, find_majority_version, note_other_version
 from cluster.node.verdict import WorkVerdict
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, ClientError, Policy, Rejected, dns
@@ -224,6 +224,20 @@ class ClusterHealthSurvey:
         """
         newest = [each.get("charts", [None])[0] not in (None, each.get("chart_hash")) for each in self.reports.values()]
         return bool(newest) and all(newest) and not (self.silent or self.unasked)
+
+    def list_active_statecharts(self) -> list[str]:
+        """List the versions of the nodes' active statecharts. Leave out those that this release lacks."""
+        from cluster.storage.charts import packaged_chart  # `swoosh status` starts faster without the rules
+
+        hashes = {report["chart_hash"] for report in self.reports.values() if "empty_disk" not in report}
+        return [chart.version for chart in packaged_chart().list_all_charts() if chart.hash in hashes]
+
+    def explain_missed_activation(self) -> str | None:
+        """Return what to do if all members answer, run the last release, and have not activated its statechart."""
+        if self.member_ids - self.reports.keys():
+            return None
+        versions = [report["version"] for report in self.reports.values()]
+        return explain_missed_activation(versions, self.list_active_statecharts())
 
     def describe_bootstrap_differences(self) -> Iterator[str]:
         """Warn if the cluster was begun twice, and nodes of both beginnings run."""

@@ -21,6 +21,7 @@ from cluster.cli.operations.health_survey import (
     fetch_health_of_members,
 )
 from cluster.cli.projects.propose import ProposalToSign, register_proposal_command
+from cluster.common.versions import explain_outdated_statechart
 from cluster.config import packaged_chart
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.version import VERSION
@@ -113,6 +114,8 @@ def describe_next_upgrade_step(found: ClusterHealthSurvey, chart: Chart) -> str:
     lacking = [name for name, said in sorted(found.reports.items()) if said["version"] != VERSION or name not in having]
     if lacking:
         return f"install this version on {lacking[0]} and restart it ({len(lacking)} of {len(found.reports)} lack it)"
+    if any(map(explain_outdated_statechart, found.list_active_statecharts())):
+        return f"`swoosh upgrade activate` switches to statechart {chart.version}; until then, requests may be refused"
     if any(said["chart_hash"] != chart.hash for said in found.reports.values()):
         return (
             f"`swoosh upgrade activate` switches the cluster to statechart {chart.version}; until then you can go back"
@@ -126,6 +129,8 @@ def _find_upgrade_obstacles(found: ClusterHealthSurvey, chart: Chart) -> Iterato
     """
     if found.overall_health is ClusterHealth.DIVERGED:
         yield "the nodes disagree about the state; see `swoosh status`"
+    if missed := found.explain_missed_activation():
+        yield missed
     joining = found.joining_ids
     silent = sorted((found.member_ids | joining) - found.reports.keys())
     if silent or not found.reports:

@@ -8,22 +8,25 @@ from typing import Any
 import pytest
 from click.testing import Result
 
-from chaos.workload.solo import next_build, next_chart, the_chart
+from chaos.workload.solo import next_chart, the_chart
 from cluster.cli.operations import upgrade
 from cluster.cli.operations.health_survey import ClusterHealthSurvey
 from cluster.cli.projects import propose
+from cluster.config import packaged_chart
 from cluster.runtime.version import VERSION
 from swoosh.client import Key
 from tests.helpers.node.terminal import swoosh
 
 OLD, NEW = the_chart().hash, next_chart().hash
+RELEASED = packaged_chart().list_all_charts()
 
 
 def node(name: str, **changes: Any) -> dict[str, Any]:
-    """The report of a node of the first release, which does not list its charts."""
+    """The report of a node that lacks the new chart."""
     peers = [{"id": peer, "reachable": True} for peer in ("n1", "n2", "n3") if peer != name]
-    consensus = {"leader": "n1", "quorum": True, "last_applied": 7, "peers": peers}
+    consensus = {"leader": "n1", "quorum": True, "last_applied": 7, "log_ahead_ms": 0, "peers": peers}
     well = {"status": "healthy", "missing": [], "licensed": True, "degraded": False, "cluster_hash": "x"}
+    well["charts"] = [OLD]
     return {"node": name, "version": VERSION, "chart_hash": OLD, "consensus": consensus, **well, **changes}
 
 
@@ -45,7 +48,7 @@ def told(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
         return ClusterHealthSurvey({each["node"]: each for each in reports}, {})
 
     monkeypatch.setattr(upgrade, "fetch_health_of_members", survey)
-    monkeypatch.setattr(upgrade, "packaged_chart", next_build)
+    monkeypatch.setattr(upgrade, "packaged_chart", lambda: next_chart()._replace(others=RELEASED))
     return reports
 
 
@@ -112,6 +115,42 @@ def test_an_activation_can_wait_until_every_node_has_the_chart(
     assert [inputs["supported_by"] for inputs in sent] == [["n1", "n2", "n3"]]
     waits = [line for line in done.stderr.splitlines() if line.startswith("Wait: ")]
     assert len(waits) == 3 and waits[-1] == f"Wait: n2 lacks statechart {next_chart().version}"
+
+
+def running(statechart: int, *versions: str) -> list[dict[str, Any]]:
+    """The reports of the first nodes of three, with these releases and this active statechart."""
+    active = next(chart for chart in RELEASED if chart.version == str(statechart))
+    return [
+        node(f"n{number}", version=version, chart_hash=active.hash, charts=[NEW] if version == VERSION else [])
+        for number, version in enumerate(versions, 1)
+    ]
+
+
+@pytest.mark.parametrize("versions", [("0.14.0",) * 3, ("0.14.0", "0.14.1", "0.14.0")])
+def test_the_last_release_must_activate_its_statechart_first(told: list[dict[str, Any]], versions) -> None:
+    told[:] = running(11, *versions)
+    done = check()
+    assert done.exit_code == 1 and "Next: " not in done.output
+    assert "Wait: activate first" in done.output
+    assert "With the `swoosh` of 0.14.0, run `swoosh upgrade activate`" in done.output
+
+
+@pytest.mark.parametrize(
+    ("statechart", "versions", "advice"),
+    [
+        (12, ("0.14.0", "0.14.0", "0.14.0"), "Next: install this version on n1"),
+        (11, ("0.13.0", "0.13.0", "0.13.0"), "Next: install this version on n1"),
+        (11, ("0.14.0", "0.13.0", "0.14.0"), "Next: install this version on n1"),
+        (11, (VERSION, "0.14.0", "0.14.0"), "Next: install this version on n2"),
+        (11, ("0.14.0", "0.14.0"), "Wait: n3 did not answer"),
+        (11, (VERSION, VERSION, VERSION), "; until then, requests may be refused"),
+        (12, (VERSION, VERSION, VERSION), "; until then you can go back"),
+    ],
+)
+def test_other_clusters_are_upgraded_first(told: list[dict[str, Any]], statechart, versions, advice) -> None:
+    told[:] = running(statechart, *versions)
+    output = check().output
+    assert advice in output and "activate first" not in output
 
 
 def test_a_node_that_is_being_added_counts_among_all_nodes(told: list[dict[str, Any]]) -> None:
