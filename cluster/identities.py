@@ -50,12 +50,9 @@ async def register_identity(client: Client, key: str, identity: Identity, propos
 
 
 async def register_admin_agent(client: Client, key: str, identity: Identity, propose: ProposalSender) -> Outcome:
-    """Register ``key`` as the own agent of the admin ``client``, or before statechart 9 as any other key."""
+    """Register ``key`` as the own agent of the admin ``client``."""
     step = partial(propose, "ADMIN_AGENT_REGISTERED", inputs=_build_registration_inputs(key, identity))
-    outcome = await propose_with_certificate(client, key, identity, step)
-    if isinstance(outcome, Refused) and outcome.code == Code.UNKNOWN_TRANSITION:
-        return await register_identity(client, key, identity, propose)
-    return outcome
+    return await propose_with_certificate(client, key, identity, step)
 
 
 def build_agent_idem_key(key: str) -> str:

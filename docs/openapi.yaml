@@ -1471,7 +1471,7 @@ paths:
       tags: [whoosh]
       operationId: whooshSubmit
       summary: Submit the results
-      description: "In REVERB, proposes EXECUTION_SUBMITTED, and `status` is `submitted`. Otherwise it proposes EXECUTION_SUBMISSION_RECEIVED, and `status` is `accepted`: the result is kept, and submitted after its review. Before statechart 8, that response is 400."
+      description: "In REVERB, proposes EXECUTION_SUBMITTED, and `status` is `submitted`. Otherwise it proposes EXECUTION_SUBMISSION_RECEIVED, and `status` is `accepted`: the result is kept, and submitted after its review."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody

@@ -444,10 +444,6 @@ class _ProjectWaitReasonFinder:
         if not review.is_optional:
             setting = self._format_propose_command("SETTING_SET", CLUSTER, name="council_review", value=REVIEW_OPTIONAL)
             remedies.append(SuggestedCommand("If the agents never review, an admin makes reviews optional", setting))
-        if not self._chart.allows_operator_reviews:
-            remedies.insert(
-                0, SuggestedCommand("First, an admin activates the new statechart", "swoosh upgrade activate")
-            )
         members_can_decide = has_begun and any(review.has_reviewers_left(task) for task in undecided)
         what = f"verdicts on {format_task_count(len(undecided))}" + (
             "" if has_begun else ", which no member has begun to review"

@@ -40,7 +40,7 @@ from cluster.chaos.result import ChaosResult, RunVerdict, judge_chaos_run
 from cluster.chaos.run import RunObservations
 from cluster.chaos.run_file import read_run_file, write_run_file
 from cluster.chaos.throwaway import start_throwaway_cluster
-from cluster.chaos.whoosh.access import WhooshAccess, find_whoosh_access, has_old_statechart, require_no_rollout
+from cluster.chaos.whoosh.access import WhooshAccess, find_whoosh_access, require_no_rollout
 from cluster.cli.common import known_clusters
 from cluster.cli.common.connection import parse_endpoint
 from cluster.cli.common.expected_cluster import ExpectedCluster
@@ -347,12 +347,6 @@ async def _require_testable_cluster(cluster: ObservedCluster, experiment: ChaosE
         await remote.require_address_of_cluster(experiment.via, cluster)
     if experiment.whoosh:
         await require_no_rollout(cluster)
-        if await has_old_statechart(cluster):
-            print_message(
-                "WARNING: this cluster's statechart is older than 12, so late requests and webhooks of WHOOSH's "
-                "callers can take effect. The test reports those as violations. To avoid that, first finish the "
-                "upgrade; `swoosh upgrade check` names the next step."
-            )
 
 
 def _ask_user_to_confirm_faults(

@@ -8,6 +8,7 @@ from __future__ import annotations
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from cluster.common.versions import explain_outdated_statechart
 from cluster.node.node import Node
 from swoosh import retry_hints, windows
 from swoosh.catalog import INPUTS
@@ -22,6 +23,7 @@ from swoosh.schema import format_type_shape
 from swoosh.state import ProjectRegions
 
 _PHASE_CODES = (Code.QUARANTINED, Code.PAUSED, Code.RECOVERING, Code.NOT_LICENSED, Code.WRONG_PHASE)
+_OUTDATED_CODES = (Code.UNKNOWN_TRANSITION, Code.INPUTS_INVALID)
 _PREPARATION_GUARDS = ("regions_ready", "hashes_match", "pins_hold")
 _WINDOW_GUARDS = ("window_open", "new_window")
 
@@ -32,6 +34,8 @@ def add_advice(node: Node, answer: Answer) -> Answer:
         return replace(answer, warning=f"This fact is stored, but has no effect: its subject must be {expected}.")
     if not isinstance(answer, Refused) or answer.failing_guard == "authorised":
         return answer
+    if answer.code in _OUTDATED_CODES and (outdated := explain_outdated_statechart(node.chart.version)):
+        return replace(answer, advice=f"{ADVICE[answer.code].do} If that is not the cause: {outdated}.")
     if (transition := node.chart.get_statechart(answer.project).find_transition(answer.transition)) is None:
         return answer
     if answer.code == Code.INPUTS_INVALID:

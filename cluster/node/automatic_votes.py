@@ -59,7 +59,7 @@ def build_council_inputs(registry: SharedRegistry, roles: tuple[str, ...], forma
 
 
 def build_formation_inputs(formation: Formation) -> dict[str, Any]:
-    """Convert a `Formation` to the input of a transition. Leave out unset values, which older statecharts refuse."""
+    """Convert a `Formation` to the input of a transition. Leave out unset values."""
     inputs: dict[str, Any] = {"optional_roles": list(formation.optional_roles), "until_ms": formation.until_ms}
     if formation.project_name:
         inputs["project_name"] = formation.project_name

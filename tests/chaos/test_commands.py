@@ -15,11 +15,8 @@ from cluster.chaos.leftovers import ChaosLeftoversFile, NodeShellCommand, find_c
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, InvalidChaosPlan, read_chaos_plan
 from cluster.chaos.remote import build_cluster_from_surveys, require_operator_key
-from cluster.chaos.whoosh.access import has_old_statechart
 from cluster.cli.operations.health_survey import ClusterHealthSurvey
-from cluster.storage.charts import packaged_chart
 from swoosh.state import Identity
-from tests.helpers.core.charts import released_chart
 from tests.helpers.node.terminal import swoosh
 
 URLS = {"a; touch injected": "http://a.example:1", "b": "http://b.example:1", "c": "http://c.example:1"}
@@ -109,15 +106,6 @@ async def test_a_key_that_could_not_close_the_projects_is_refused(unfit):
     await require_operator_key(Mock(principal="fit"), client)
     with pytest.raises(RunAborted, match="ada does not have the role operator"):
         await require_operator_key(Mock(principal="unfit"), client)
-
-
-async def test_a_statechart_that_cannot_recognise_late_requests_is_noticed():
-    def running(chart_hash):
-        return Mock(fetch_all_status_reports=AsyncMock(return_value=Mock(reports={"b": {"chart_hash": chart_hash}})))
-
-    assert await has_old_statechart(running(released_chart(11).hash))
-    assert not await has_old_statechart(running(packaged_chart().hash))
-    assert not await has_old_statechart(running("sha256-of-a-later-release"))
 
 
 def test_a_directory_without_a_platform_leads_to_the_options_that_work(tmp_path, monkeypatch):

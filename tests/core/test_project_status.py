@@ -10,7 +10,6 @@ from chaos.workload.solo import Solo, the_chart
 from swoosh.outcome import Accepted
 from swoosh.project_status import ResponsibleParty, compute_project_status
 from swoosh.wait_reasons import ProjectCondition
-from tests.helpers.core.charts import released_chart
 
 
 def status(solo):
@@ -90,11 +89,6 @@ def test_a_pause_of_the_agents_stops_a_councils_claims():
     solo.propose("AGENTS_PAUSED")
     assert solo.propose("EXECUTION_TASK_CLAIMED", {"task": "t1"}).failing_guard == "agents_unpaused"
     assert status(solo).waiting_for[0].step == "AGENTS_RESUMED"
-
-
-def test_under_an_older_statechart_the_remedies_begin_with_its_upgrade():
-    [awaited] = status(in_phase("REVIEW", released_chart(6))).waiting_for
-    assert awaited.remedies[0].command == "swoosh upgrade activate"
 
 
 def test_a_step_whose_window_is_closed_waits_for_the_clock():

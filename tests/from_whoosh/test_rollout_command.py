@@ -10,6 +10,7 @@ from click.testing import CliRunner, Result
 
 from chaos.workload.solo import key_of, the_chart
 from cluster.cli import main
+from cluster.cli.common import queries
 from cluster.config import packaged_chart
 from cluster.from_whoosh.commands import rollout
 from swoosh.client import Key
@@ -29,7 +30,7 @@ def sent(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, dict[str, Any]]]:
         return the_chart()
 
     monkeypatch.setattr(rollout, "propose_cluster_wide_transition", command)
-    monkeypatch.setattr(rollout, "fetch_active_chart", in_force)
+    monkeypatch.setattr(queries, "fetch_active_chart", in_force)
     monkeypatch.setattr(rollout, "print_outcome_and_exit_on_failure", lambda connection, outcome: None)
     return found
 
@@ -76,6 +77,6 @@ def test_a_cluster_on_the_first_chart_learns_how_to_get_the_next(
     async def first(client: Any) -> Any:
         return next(chart for chart in packaged_chart().list_all_charts() if chart.version == "1")
 
-    monkeypatch.setattr(rollout, "fetch_active_chart", first)
+    monkeypatch.setattr(queries, "fetch_active_chart", first)
     done = run(tmp_path, "resume", str(SHIPPED))
     assert done.exit_code == 1 and "swoosh upgrade activate" in done.output and sent == []

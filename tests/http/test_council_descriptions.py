@@ -80,9 +80,9 @@ async def test_what_cannot_be_stored_is_left_out_with_a_warning(node, serve, cha
     assert CANARY not in str((made.body, offered))
 
 
-async def test_an_older_statechart_still_takes_the_request(node, serve, monkeypatch):
+async def test_an_outdated_statechart_refuses_the_whole_request(node, serve, monkeypatch):
     monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", released_chart(5))
     old = UnreplicatedNode(whoosh=node.whoosh)
     made = await (await serve(old)).post("/api/v1/opportunities/council", ASKED)
-    assert made.status == 201 and "swoosh upgrade activate" in made.body["warnings"][0]
-    assert offer(old)["project_name"] == "c1"
+    assert made.status == 503 and "swoosh upgrade activate" in made.body["error"]
+    assert not old.machine.has_project("c1")

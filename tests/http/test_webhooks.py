@@ -276,15 +276,6 @@ async def test_a_repeated_delivery_changes_nothing(site: WebhookProjects, forge:
     assert site.task(forge).text == "New"
 
 
-async def test_an_older_statechart_has_no_board(site: WebhookProjects, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(webhooks, "_chart_supports_issue_tasks", lambda _: False)
-    issue = Issue("gitea", "mona", "bzzz-task")
-    assert (await site.hears("gitea", issue.opened())).body["sources"], "the content has its source all the same"
-    assert (await site.hears("gitea", issue.closed("mona"))).body["ignored"] is True
-    ignored = await site.hears("github", Issue("github", "mona", "swoosh").opened())
-    assert (ignored.status, "swoosh upgrade activate" in ignored.body["reason"]) == (200, True)
-
-
 # --- only at Gitea ----------------------------------------------------------------------------------------------------
 
 

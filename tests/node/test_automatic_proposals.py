@@ -425,11 +425,15 @@ async def test_a_claim_ends_although_only_the_rest_of_its_batch_was_applied(monk
     assert list_claimed(house) == ["parser"]
 
 
-async def test_a_lost_lease_is_a_failure_until_statechart_5_is_activated(monkeypatch):
-    monkeypatch.setattr("tests.helpers.node.leading.the_chart", lambda: released_chart(4))
+@pytest.mark.parametrize("statechart", [4, 11])
+async def test_no_claim_ends_under_an_outdated_statechart(monkeypatch, statechart):
+    """Its agent may have been refused."""
+    monkeypatch.setattr("tests.helpers.node.leading.the_chart", lambda: released_chart(statechart))
     house = await claimed(2_000)
-    await house.run(LATER)
-    assert (parser(house).state, parser(house).failures) == ("OPEN", 1)
+    house.answers.clear()
+    await house.run(3 * LATER)
+    assert parser(house).state == "CLAIMED"
+    assert not house.answers
 
 
 @pytest.mark.parametrize(("gap", "grace"), [(7, 7), (8 * 3600, 60)])

@@ -3,6 +3,7 @@
 import tarfile
 from pathlib import Path
 
+import aiohttp
 import pytest
 from click.testing import CliRunner
 
@@ -12,7 +13,7 @@ from tests.helpers.common.archives import unpack
 from tests.helpers.node.terminal import typed
 from tests.released.council_maker import PROJECT, step
 from tests.released.samples import move
-from tests.released.whoosh_steps import call, hear, reject_first_result, serving_whoosh
+from tests.released.whoosh_steps import REPOSITORY, call, hear, reject_first_result, serving_whoosh
 
 HERE = Path(__file__).parent
 
@@ -64,7 +65,7 @@ async def test_a_plan_that_was_locked_before_the_upgrade_is_finished_after_it(tm
 
 
 @pytest.mark.system
-async def test_whooshs_callers_work_before_statechart_12_and_go_on_after_it(tmp_path):
+async def test_whooshs_callers_wait_for_the_activation_and_then_go_on(tmp_path):
     home = unpack_version(HERE / "council-9.tar.xz", tmp_path)
     move(home, find_free_base_port(1))
     cluster = LiveCluster(home)
@@ -73,17 +74,23 @@ async def test_whooshs_callers_work_before_statechart_12_and_go_on_after_it(tmp_
         with serving_whoosh(cluster):
             cluster.start()
             await cluster.wait_until_ready()
-            issue = await reject_first_result(cluster, "draco")
-            assert (await call(cluster, f"{task}/claim", "first claim", agent_id="ada"))["duplicate"]
-            await hear(cluster, issue.closed("mona"))
-            await hear(cluster, issue.reopened("mona"))
-            await call(cluster, f"{task}/claim", agent_id="ada")
-            async with cluster.open_client() as client:
-                assert "RejectedResults" not in str((await client.state("draco")).projection)
+            project = {"project_id": "draco", "repository": REPOSITORY, "core_roles": ["lead"]}
+            for route, body in ("projects", project), ("agents/register", {"agent_id": "ada"}):
+                async with aiohttp.request("POST", f"{cluster.endpoints[0]}/api/v1/{route}", json=body) as response:
+                    refusal = await response.json()
+                assert (response.status, refusal["admitted"]) == (503, False)
+                assert "swoosh upgrade activate" in refusal["error"]
+            async with cluster.open_client("operator") as client:
+                assert await client.state("draco") is None
+                new_input = {"role": "lead", "agent": "ada", "vacated_ms": 0}
+                refused = await client.propose("COUNCIL_ROLE_CLAIMED", inputs=new_input, project=PROJECT)
+                assert "swoosh upgrade activate" in refused.help
 
             activated = await typed("upgrade", "activate", "--wait", *cluster.build_client_options("admin"))
             assert activated.exit_code == 0, activated.output
-            assert (await call(cluster, f"{task}/claim", agent_id="ada"))["duplicate"]
+            issue = await reject_first_result(cluster, "draco")
+            assert (await call(cluster, f"{task}/claim", "first claim", agent_id="ada"))["duplicate"]
+            await call(cluster, f"{task}/claim", agent_id="ada")
             closed, reopened = issue.closed("mona"), issue.reopened("mona")
             await hear(cluster, reopened)
             assert (await hear(cluster, closed))["ignored"]

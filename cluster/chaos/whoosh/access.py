@@ -9,7 +9,6 @@ from cluster.chaos.faults import RunAborted
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.nodes import ObservedCluster
 from cluster.directory.platform_directory import PlatformDirectory
-from cluster.storage.charts import packaged_chart
 from swoosh.client import Client
 
 NEEDED_ROLES = frozenset({"service", "agent"})
@@ -67,13 +66,6 @@ def find_whoosh_access(
     )
     configured_secret = config.issues.gitea_secret or config.whoosh.gitea_secret or None
     return WhooshAccess(token or next(suitable, None), webhook_secret or configured_secret)
-
-
-async def has_old_statechart(cluster: ObservedCluster) -> bool:
-    """Return whether the cluster's active statechart is from before the guarantees for WHOOSH's callers."""
-    reports = (await cluster.fetch_all_status_reports()).reports
-    active = (packaged_chart().find_by_hash(report["chart_hash"]) for report in reports.values())
-    return any(chart is not None and not chart.recognises_late_requests for chart in active)
 
 
 async def require_no_rollout(cluster: ObservedCluster) -> None:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from cluster.cli.common.formatting import SHORT_HASH_CHARS, shorten_hash
 from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.times import format_local_time, read_user_time
+from cluster.common.versions import explain_outdated_statechart
 from cluster.runtime.time_text import format_exact_time
 from swoosh.client import Client, Rejected
 from swoosh.client.answers import State
@@ -36,6 +37,12 @@ async def fetch_active_chart(client: Client) -> Chart:
     if chart is None:
         exit_with_error(f"the cluster runs statechart {named}, which this version lacks; use the version of its nodes")
     return chart
+
+
+async def exit_if_statechart_is_outdated(client: Client) -> None:
+    """End a command that could be accepted only in part, or be misunderstood, by the active statechart."""
+    if reason := explain_outdated_statechart((await fetch_active_chart(client)).version):
+        exit_with_error(f"nothing was changed, because {reason}")
 
 
 async def fetch_state_or_exit(client: Client, project: str, *regions: str) -> State:

@@ -17,7 +17,7 @@ from cluster.cli.common.connection import CommandConnection, add_connection_opti
 from cluster.cli.common.errors import UNKNOWN_OUTCOME_EXIT_CODE, run_async_command
 from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.options import EXISTING_FOLDER
-from cluster.cli.common.queries import fetch_active_chart
+from cluster.cli.common.queries import exit_if_statechart_is_outdated
 from cluster.cli.common.submitting import submit_proposal
 from cluster.cli.operations.directory_options import (
     add_platform_options,
@@ -40,9 +40,6 @@ from cluster.node.settings_report import SETTINGS_ORDER, SettingsReport
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Key, Refused, Unavailable
 from swoosh.state import Identity
-
-OLDEST_STATECHART = 9
-"""Earlier statecharts lack the role for backups, and their releases cannot report a node's settings."""
 
 
 @click.command(epilog="Example: swoosh convert my-cluster --for systemd")
@@ -103,11 +100,7 @@ async def _check_cluster(directory: ClusterDirectory, client: Client) -> None:
     except Unavailable as error:
         raise Unavailable(f"{error}. Start the cluster, or name its address with --endpoint") from None
     directory.check_cluster_id(health["cluster_id"])
-    if int((await fetch_active_chart(client)).version) < OLDEST_STATECHART:
-        exit_with_error(
-            "the cluster runs an older release's statechart, so nothing was changed. Upgrade the nodes one by one, "
-            "run `swoosh upgrade activate`, and try again (docs/upgrades.md)"
-        )
+    await exit_if_statechart_is_outdated(client)
     if health.get("member_change"):
         exit_with_error("a change of members is in progress; finish or cancel it first, with `swoosh member change`")
     members = {health["node"], *(peer["id"] for peer in health["consensus"]["peers"])}

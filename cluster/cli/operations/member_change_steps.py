@@ -18,7 +18,7 @@ import msgspec
 from cluster.cli.common.connection import CommandConnection
 from cluster.cli.common.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.cli.common.messages import exit_with_error, print_message
-from cluster.cli.common.queries import fetch_active_chart, fetch_state_or_exit
+from cluster.cli.common.queries import exit_if_statechart_is_outdated, fetch_state_or_exit
 from cluster.cli.operations.caller_access import (
     find_problems_behind_balancer,
 )
@@ -85,8 +85,8 @@ class MemberChangeCommand(ABC):
     async def verify_cluster_and_fetch_members(self, client: Client) -> MembersRegion:
         """Return the cluster's current members.
 
-        End the command if the responding cluster is not the one in the cluster directory, or if its statechart is too
-        old to change members.
+        End the command if the responding cluster is not the one in the cluster directory, or if its statechart is
+        outdated.
         """
         health = await client.health()
         self.files.check_cluster_id(health["cluster_id"])
@@ -96,11 +96,8 @@ class MemberChangeCommand(ABC):
             if (progress := health.get("member_change")) and progress["stage"] == "sealed":
                 exit_with_error(_format_sealed_advice(progress["members"]), UNKNOWN_OUTCOME_EXIT_CODE)
             raise
-        if not members.change and BEGUN not in (chart := await fetch_active_chart(client)).cluster.transitions:
-            exit_with_error(
-                f"the cluster runs statechart {chart.version} of an older release, which cannot change members. "
-                "Upgrade every node, run `swoosh upgrade activate`, and try again (docs/upgrades.md#upgrade-a-cluster)"
-            )
+        if not members.change:
+            await exit_if_statechart_is_outdated(client)
         return members
 
     async def cancel_change(self, client: Client) -> MembersRegion:

@@ -13,7 +13,7 @@ import msgspec
 from cluster.cli.common.connection import CommandConnection, add_connection_options
 from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.options import yes_option
-from cluster.cli.common.queries import fetch_active_chart, fetch_state_or_exit
+from cluster.cli.common.queries import exit_if_statechart_is_outdated, fetch_state_or_exit
 from cluster.cli.common.questions import confirm_or_abort
 from cluster.cli.common.times import read_user_time
 from cluster.cli.projects.propose import ProposalToSign, register_proposal_command
@@ -211,8 +211,7 @@ def unset(connection: CommandConnection, project: str, yes: bool) -> ProposalToS
 def _exit_if_retention_cannot_be_set(connection: CommandConnection, project: str | None) -> None:
     if project == CLUSTER:
         exit_with_error(f"the records of {CLUSTER} always stay; leave out --project to set the period of all projects")
-    if "RETENTION_SET" not in connection.run_with_client(fetch_active_chart).project.transitions:
-        exit_with_error("retention needs statechart 6; upgrade all nodes, and activate it as `swoosh upgrade` says")
+    connection.run_with_client(exit_if_statechart_is_outdated)
     if project:
         connection.run_with_client(lambda client: _fetch_project_retention(client, project))
 

@@ -14,7 +14,7 @@ from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.options import read_user_file
 from cluster.cli.common.output import print_json, print_table
 from cluster.cli.common.project_options import create_key_option
-from cluster.cli.common.queries import fetch_active_chart
+from cluster.cli.common.queries import exit_if_statechart_is_outdated
 from cluster.cli.projects.propose import print_outcome_and_exit_on_failure, propose_cluster_wide_transition
 from cluster.from_whoosh.parts import WHOOSH_PARTS
 from cluster.from_whoosh.stop_signs import STOP_SIGN_SOURCES
@@ -238,15 +238,9 @@ async def _fetch_rollout_status(connection: CommandConnection) -> dict[str, Any]
 async def _propose_rollout_step(
     connection: CommandConnection, key: Key, transition: str, inputs: dict[str, Any]
 ) -> Outcome:
-    """Propose a ``transition`` of the rollout, which needs statechart 2, and return the outcome.
-
-    End the command if the cluster runs statechart 1, which lacks the transition or interprets it differently.
-    """
+    """Propose a ``transition`` of the rollout, and return the outcome."""
     async with connection.create_client() as client:
-        if "ROLLOUT_PLANNED" not in (await fetch_active_chart(client)).cluster.transitions:
-            exit_with_error(
-                "this needs statechart 2, and the cluster runs 1; `swoosh upgrade activate` activates the new one"
-            )
+        await exit_if_statechart_is_outdated(client)
     return await propose_cluster_wide_transition(connection, key, transition, inputs)
 
 

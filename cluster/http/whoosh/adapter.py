@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 import msgspec
 from aiohttp import web
 
+from cluster.common.versions import explain_outdated_statechart
 from cluster.http import checks, responses, transition
 from cluster.http.access import HttpAccessDenied
 from cluster.http.authorisation import get_whoosh_caller
@@ -432,6 +433,8 @@ async def submit_fact(request: web.Request, kind: str, subject: str, body: dict[
     If the fact is refused, and this node's clock is far from the log's time, sign the fact again with the log's time.
     """
     node = request.app[NODE_APP_KEY]
+    if refusal := _find_outdated_statechart_refusal(node):
+        return refusal
     sign = partial(node.signer.sign_fact, kind, subject, body, lives_ms=lives_ms)
     replaced = node.machine.registry.facts.get(kind, subject)
     answer = await _submit_signed_fact(request, sign())
@@ -442,6 +445,12 @@ async def submit_fact(request: web.Request, kind: str, subject: str, body: dict[
     if abs(error_ms) <= registry.setting("max_skew_ms") or registry.facts.get(kind, subject) != replaced:
         return answer
     return await _submit_signed_fact(request, sign(clock_error_ms=error_ms))
+
+
+def _find_outdated_statechart_refusal(node: Node) -> Unavailable | None:
+    """Refuse every change until the activation, since an outdated statechart would accept only parts of a request."""
+    reason = explain_outdated_statechart(node.chart.version)
+    return build_not_admitted_response(Code.COLD, reason) if reason else None
 
 
 async def _submit_signed_fact(request: web.Request, item: FactItem) -> Answer:
@@ -458,6 +467,8 @@ async def _sign_and_submit(
 ) -> Answer:
     """Sign and submit a proposal for ``intent``, and return its outcome."""
     node = request.app[NODE_APP_KEY]
+    if refusal := _find_outdated_statechart_refusal(node):
+        return refusal
     key = _derive_idempotency_key(request, call, project_id, intent.asked, intent.generation)
     project = node.machine.project(project_id) or state.build_uncreated_project_state(project_id)
     document = node.signer.sign_proposal_document(

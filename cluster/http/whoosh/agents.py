@@ -106,8 +106,6 @@ def _order_report(
     A repeat of a key and a late request keep the stored content. A registration that only a status has overtaken keeps
     that status.
     """
-    if not request.app[NODE_APP_KEY].chart.recognises_late_requests:
-        return _OrderedReport(_drop_reports(wanted))
     stored = {} if held is None else held.body
     reports = msgspec.convert(stored.get("reports") or {}, AgentReports)
     key = adapter.get_proposal_header(request, "idem_key")

@@ -69,7 +69,7 @@ async def create_project_from_brief(
 
     def build_intent(project: Project) -> adapter.RequestDecision:
         intent = projects.build_new_project_intent(project, wanted)
-        if event.identity and repositories.can_record_repository(node):
+        if event.identity:
             intent = intent._replace(inputs=intent.inputs | {"repository_id": event.identity.id})
         return order.restrict(intent, is_allowed)
 

@@ -118,9 +118,7 @@ def add_name_and_role_descriptions(
         required = sort_brief_owner_first(profiles.get(role, RoleProfile(role)) for role in wanted.roles)
         wanted = wanted._replace(roles=tuple(each.role_name for each in required))
     scanner = node.secret_check.scanner
-    formation, warnings = descriptions.add_storable_descriptions(
-        wanted.formation, name, tuple(roles.values()), node.chart, scanner
-    )
+    formation, warnings = descriptions.add_storable_descriptions(wanted.formation, name, tuple(roles.values()), scanner)
     return wanted._replace(formation=formation, warnings=warnings)
 
 
@@ -338,17 +336,15 @@ def _decide_role_claim(node: Node, project: Project, call: WhooshRequest, role: 
         generations = ((election, generation[1]) for election in range(council.election, 0, -1))
         return AlreadyDoneDecision(says, generations)
     vacated_ms = (council.vacated_ms or {}).get(role, 0)
-    inputs = {"role": role, "agent": call.agent_id}
-    is_dated = node.chart.recognises_late_requests
     taken = f"role {role} of council {project.id} is taken by {reading.format_agent_name(holder)}"
     return TransitionIntent(
         "COUNCIL_ROLE_CLAIMED",
-        {**inputs, "vacated_ms": vacated_ms} if is_dated else inputs,
+        {"role": role, "agent": call.agent_id, "vacated_ms": vacated_ms},
         generation,
         says=says,
         created=True,
         refusal=responses.build_conflict_response(taken) if holder else None,
-        may_be_overtaken=is_dated,
+        may_be_overtaken=True,
         ordered_as=ClaimOfRole(council, role),
         copies=_list_earlier_claim_generations(council) if vacated_ms else (),
         is_earlier_form=lambda record: f"Council.Claims.{role}" in (record.decided_on or ()),

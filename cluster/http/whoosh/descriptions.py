@@ -16,13 +16,8 @@ from cluster.providers import lenient
 from cluster.providers.role_profiles import RoleProfile
 from cluster.shhh.scanner import Scanner
 from swoosh import canonical, limits
-from swoosh.chart import Chart
 from swoosh.state import CouncilRoleDescription, Formation
 
-FIRST_CHART_WITH_DESCRIPTIONS = 6
-"""This is the first version of the statechart that stores a project's name and the descriptions of its council's
-roles.
-"""
 SKILLS_MAX, BYTES_MAX = 500, 64 * 1024
 """Limits for all roles together, so that the proposal stays within `limits.MEMBERS_MAX` and fits into a log entry."""
 
@@ -51,16 +46,13 @@ def fill_description_from_profile(
 
 
 def add_storable_descriptions(
-    formation: Formation, project_name: str, roles: tuple[CouncilRoleDescription, ...], chart: Chart, scanner: Scanner
+    formation: Formation, project_name: str, roles: tuple[CouncilRoleDescription, ...], scanner: Scanner
 ) -> tuple[Formation, tuple[str, ...]]:
     """Add ``project_name`` and the role descriptions to a council's ``formation``, as far as they can be stored.
 
     Return the new formation, and warnings about the values that were left out.
     """
     roles = tuple(each for each in roles if each != CouncilRoleDescription(each.role))
-    if int(chart.version) < FIRST_CHART_WITH_DESCRIPTIONS:
-        reason = "project_name and the descriptions of roles are not kept until an admin runs `swoosh upgrade activate`"
-        return formation, (reason,) if project_name or roles else ()
     warnings: list[str] = []
 
     def checked(what: str, text: str, longest: int = limits.TEXT_CHARS_MAX) -> str:

@@ -85,8 +85,6 @@ async def post_ingest(request: web.Request) -> web.Response:
         return responses.build_refusal_response(Code.NOT_FOUND, reason, help="create it first: POST /api/v1/projects")
     if issue is None:
         return await add_ingestion_sources(request, call, project_id, wanted)
-    if "TASKS_ADDED" not in node.chart.project.transitions:
-        return await add_ingestion_sources(request, call, project_id, listed or convert_issue_to_sources(issue))
     if not listed:
         await try_add_repository_source(request, call, project_id, where)
     elif (resolved := await add_ingestion_sources(request, call, project_id, listed)).status != HTTPStatus.OK:
@@ -107,7 +105,7 @@ def _decide_issue_addition(
     if existing_task := regions.tasks.entries.get(name):
         return build_already_added_decision(name, says | tasks.build_removal_fields(existing_task))
     return build_add_task_intent(
-        name, issue, issues.build_issue_transition_inputs(node, issue, issue_details, outside=True), says
+        name, issue, issues.build_issue_transition_inputs(issue, issue_details, outside=True), says
     )
 
 
@@ -181,14 +179,6 @@ def read_listed_sources(said: Mapping[str, Any]) -> tuple[str, ...]:
     """Return the sources that a request body lists."""
     longest = limits.ADDRESS_CHARS_MAX
     return lenient.get_text_list_field(said, "sources", "source_urls", max_count=limits.SOURCES_MAX, max_chars=longest)
-
-
-def convert_issue_to_sources(issue: ReceivedIssue) -> tuple[str, ...]:
-    """Return the addresses of an issue and its repository as ingestion sources.
-
-    This is the only way to record an issue with an old statechart that has no task board.
-    """
-    return tuple(filter(None, (issue.address, *issue.repositories[:1])))
 
 
 async def add_ingestion_sources(

@@ -1,7 +1,7 @@
 """Records a forge's event in the log before its steps are proposed, and holds back the steps of an overtaken event.
 
 issue_order.py has the rules. An event is marked as processed only afterwards, so that a node can finish what another
-has begun. An event without a time is not recorded, and neither is any event before statechart 12.
+has begun. An event without a time is not recorded.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class RecordedIssueEvent:
         webhook = [request.path, request.query.get("project", "")]
         self._subject = compute_hex_digest("issue", canonical.encode([*webhook, *issue]))[:32]
         is_identified = bool(event.number if event.identity else address)
-        self.is_ordered = is_identified and snapshot.updated_ms > 0 and self._node.chart.recognises_late_requests
+        self.is_ordered = is_identified and snapshot.updated_ms > 0
         self._has_task = False
         self._is_processed = False
 

@@ -152,9 +152,6 @@ def select_storable_issue_details(node: Node, issue: ReceivedIssue) -> StorableI
 
     A value that cannot be stored never causes the issue to be refused.
     """
-    if not node.chart.keeps_whoosh_details:
-        warning = "labels and priority are not kept until an admin runs `swoosh upgrade activate`"
-        return StorableIssueDetails((), None, (warning,) if issue.labels or issue.priority else ())
 
     def fits(text: str) -> bool:
         return 0 < len(text) <= limits.NAME_CHARS_MAX and not node.secret_check.scanner.scan(text)
@@ -170,14 +167,10 @@ def select_storable_issue_details(node: Node, issue: ReceivedIssue) -> StorableI
     return StorableIssueDetails(labels, priority, tuple(warnings))
 
 
-def build_issue_transition_inputs(
-    node: Node, issue: ReceivedIssue, kept: StorableIssueDetails, *, outside: bool
-) -> dict[str, Any]:
+def build_issue_transition_inputs(issue: ReceivedIssue, kept: StorableIssueDetails, *, outside: bool) -> dict[str, Any]:
     """Build the inputs with which TASKS_ADDED and TASK_EDITED describe an issue.
 
     ``outside`` says that a stranger may have written the text.
     """
-    inputs: dict[str, Any] = {"title": issue.title, "text": issue.text, "outside": outside}
-    if node.chart.keeps_whoosh_details:
-        inputs["issue"] = {"labels": list(kept.labels), "priority": kept.priority}
-    return inputs
+    details = {"labels": list(kept.labels), "priority": kept.priority}
+    return {"title": issue.title, "text": issue.text, "outside": outside, "issue": details}

@@ -14,11 +14,6 @@ from swoosh.regions.board.repository import get_repository_identity
 from swoosh.state import Project, as_project
 
 
-def can_record_repository(node: Node) -> bool:
-    """Return whether the active statechart records the ids of repositories."""
-    return "REPOSITORY_IDENTIFIED" in node.chart.project.transitions
-
-
 def has_taken_name(node: Node, event: IssueEvent, project_id: str) -> bool:
     """Return whether the event is from another repository, under a name that the project's repository has had."""
     if not (event.identity and (outline := node.machine.read_outline(project_id))):

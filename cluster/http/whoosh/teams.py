@@ -137,8 +137,6 @@ def _decide_team_submission(
     if not list_held_roles(regions.council, call.principal):
         reason = f"agent {call.agent_id} is not in team {project.id}; submit the results for its own team"
         return submit._replace(refusal=responses.build_conflict_response(reason))
-    if RECEIVED_TRANSITION not in node.chart.project.transitions:
-        return submit
     same = (call.principal, tuple(made))
     for each in execution.submissions:
         if (each.submitter, each.artifacts) == same and (

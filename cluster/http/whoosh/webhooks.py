@@ -88,7 +88,6 @@ NO_PROJECT_ADVICE = (
     "run `swoosh up` in the repository, set up a runner with `swoosh invite NAME --repository URL`, "
     "or name the project in the webhook's address: ?project=NAME"
 )
-NO_BOARD_ADVICE = "`swoosh upgrade activate` activates the new statechart"
 
 EventProcessor = Callable[[], Awaitable[web.Response]]
 _log = structlog.get_logger(__name__)
@@ -259,17 +258,11 @@ async def _sync_board_with_issue(
         return responses.build_ignored_response(
             f"{project_id} is the project of another repository, which had this name; give this one its own project"
         )
-    if event.identity and repositories.can_record_repository(node):
+    if event.identity:
         decide = partial(repositories.decide_on_repository, event, adds_task=meaning.releases)
         response = await adapter.propose_and_respond(request, call, project_id, decide, is_current=True)
         if response.status != HTTPStatus.OK:
             return response
-    if not _chart_supports_issue_tasks(node):
-        if is_source and (issue := issues.parse_issue(_build_ingest_request_body(event))):
-            return await ingest.add_ingestion_sources(request, call, project_id, ingest.convert_issue_to_sources(issue))
-        return responses.build_ignored_response(
-            f"the active statechart does not support tasks from issues; {NO_BOARD_ADVICE}"
-        )
     is_source = is_source and order.standing.has_state and order.standing.has_labels
     if is_source and not (meaning.releases or meaning.reopens):
         return await ingest.add_repository_source(
@@ -324,8 +317,7 @@ async def _sync_task_with_issue(
             is_current=is_current,
         )
 
-    needs_label_off = meaning.is_label_unsure and "TASK_STEERED" in node.chart.project.transitions
-    if needs_label_off:
+    if meaning.is_label_unsure:
         response = await propose(partial(_decide_on_label_change, event, meaning.labels))
         if response.status != HTTPStatus.OK:
             return response
@@ -345,13 +337,13 @@ async def _sync_task_with_issue(
         raise Malformed("the issue has neither a title nor an address")
 
     def decide_on_text(project: Project) -> adapter.RequestDecision:
-        decision = _decide_on_eligible_issue(node, issue, meaning, needs_label_off, project)
+        decision = _decide_on_eligible_issue(node, issue, meaning, project)
         has_same_text = isinstance(decision, adapter.AlreadyDoneDecision)
         if has_same_text and reopening is not None and adapter.IS_APPLIED_KEY in reopening:
             return reopening  # the event has changed the task, so it is no duplicate
         return decision
 
-    return await propose(decide_on_text, is_current=not (needs_label_off or reopens))
+    return await propose(decide_on_text, is_current=not (meaning.is_label_unsure or reopens))
 
 
 def _build_ingest_request_body(event: IssueEvent) -> dict[str, Any]:
@@ -371,10 +363,6 @@ def _explain_why_issue_gets_no_task(label: str, event: IssueEvent) -> str:
         f"nothing shows that somebody with rights put the label {label} on issue {event.number} as it is now; "
         "a collaborator can take it off and put it on again"
     )
-
-
-def _chart_supports_issue_tasks(node: Node) -> bool:
-    return "TASK_EDITED" in node.chart.project.transitions
 
 
 def _decide_on_reopened_issue(event: IssueEvent, sent: SendTime, project: Project) -> TransitionIntent | web.Response:
@@ -443,20 +431,20 @@ def _decide_on_closed_issue(event: IssueEvent, project: Project) -> TransitionIn
 
 
 def _decide_on_eligible_issue(
-    node: Node, issue: ReceivedIssue, meaning: _ClassifiedIssueEvent, needs_label_off: bool, project: Project
+    node: Node, issue: ReceivedIssue, meaning: _ClassifiedIssueEvent, project: Project
 ) -> adapter.RequestDecision:
     """Decide what to do with an issue that may become a task: propose TASKS_ADDED or TASK_EDITED, or leave the board as
     it is.
 
-    With ``needs_label_off``, an edited text is accepted only if the issue had that text when its label was last removed
-    and added again.
+    If the forge does not say which labels have changed, an edited text is accepted only if the issue had that text when
+    its label was last removed and added again.
     """
     regions = as_project(project.regions)
     issue_details = issues.select_storable_issue_details(node, issue)
     name = issue.derive_task_id(regions)
     task = regions.tasks.entries.get(name)
     is_followed = is_followed_with_token(name, regions.tasks.rules)
-    will_be_checked = is_followed and node.chart.keeps_whoosh_details and task is None
+    will_be_checked = is_followed and task is None
     collaborators = meaning.authors if will_be_checked and meaning.is_inside else meaning.collaborators
     text = decide_agent_text(meaning.source, meaning.authors, collaborators, title=issue.title)
     if text.trust is TextTrust.ONLY_HIDDEN:
@@ -467,7 +455,7 @@ def _decide_on_eligible_issue(
         outside = task.outside or not (is_followed or meaning.is_inside)
     else:
         issue = issue._replace(title=text.title, text=lenient.sanitize_text(text.text))
-    wording = issues.build_issue_transition_inputs(node, issue, issue_details, outside=outside)
+    wording = issues.build_issue_transition_inputs(issue, issue_details, outside=outside)
     says = _build_task_id_fields(project, name) | adapter.build_warnings_field(issue_details.warnings)
     if task is None:
         return ingest.build_add_task_intent(name, issue, wording, says)
@@ -478,7 +466,7 @@ def _decide_on_eligible_issue(
             return ingest.build_already_added_decision(name, says)
     elif outside and is_followed:
         return _build_left_to_polling_response(name)
-    elif needs_label_off and read_latest_issue_note(task, IssueNoteTopic.LABEL) != source_hash:
+    elif meaning.is_label_unsure and read_latest_issue_note(task, IssueNoteTopic.LABEL) != source_hash:
         return responses.build_ignored_response(
             f"task {name} keeps its text; take the label off and put it on again for the new one"
         )
