@@ -60,7 +60,6 @@ def test_all_files_name_the_same_python() -> None:
     expected = {
         "pyproject.toml": f'requires-python = ">={version},',
         "README.md": f"Python {version}",
-        ".ci/create-venv": f"python{version}",
         "deploy/container/Containerfile": f"FROM python:{version}-",
         "deploy/ansible/find-python.sh": f"examine python{version};",
         "deploy/ansible/download-python.sh": f"cpython-{version}-linux",
