@@ -1,12 +1,13 @@
 # Everything a person or the CI runs. `make` alone lists the targets, under the headings that begin with ##@.
-# Needs Python 3.14 and make; the rest is installed into .venv from uv.lock. PYTHON= chooses a Python.
+# Needs make and any Python from 3.11 on. The rest is installed into .venv from uv.lock, with a Python 3.14 that uv finds
+# or downloads, or that PYTHON= names.
 
 BIN    := .venv/bin
 STAMP  := .venv/.synced
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 
 # --locked would refuse the lock file wherever the user has configured uv. `make check` tests that it is current.
-UV_SYNC := $(BIN)/uv sync --quiet --frozen --compile-bytecode --python $(BIN)/python
+UV_SYNC := uv sync --quiet --frozen --compile-bytecode
 
 # Two runs of make in a fresh clone would both create .venv.
 LOCKED := $(if $(shell command -v flock),flock .ci/create-venv)
@@ -39,10 +40,10 @@ conda_install = if command -v $1 >/dev/null || [ -x $(TOOLS)/$1/bin/$1 ]; then :
 ##@ Start here
 
 .PHONY: install
-install: $(BIN)/uv ## Install the swoosh command for you, or for all users if you are root (PREFIX=)
-	@UV_PROJECT_ENVIRONMENT=$(PREFIX)/lib/swoosh $(UV_SYNC) --no-default-groups --extra otel --extra notify \
-	  --no-editable --reinstall-package swoosh
-	@mkdir -p $(PREFIX)/bin && ln -sfn ../lib/swoosh/bin/swoosh $(PREFIX)/bin/swoosh
+install: ## Install the swoosh command for you, or for all users if you are root (PREFIX=)
+	@umask 022 && PREFIX="$(PREFIX)" UV_PROJECT_ENVIRONMENT="$(PREFIX)/lib/swoosh" sh .ci/with-python $(UV_SYNC) \
+	  --no-default-groups --extra otel --extra notify --no-editable --reinstall-package swoosh
+	@umask 022 && mkdir -p "$(PREFIX)/bin" && ln -sfn ../lib/swoosh/bin/swoosh "$(PREFIX)/bin/swoosh"
 	@command -v swoosh >/dev/null || echo 'Type this once, and add it to your shell profile: export PATH="$(PREFIX)/bin:$$PATH"'
 
 .PHONY: demo
@@ -76,7 +77,7 @@ test-system: $(STAMP) ## Run the slow tests, with real processes, real disks and
 .PHONY: test-all
 test-all: $(STAMP) ## Run all checks and test suites, the long simulations and their planted bugs (FAILED=1, WORKERS=, AGENTS=)
 	@$(BIN)/python .ci/steps.py $(if $(FAILED),--failed) \
-	  $(foreach target,test-tools check check-js test-system test-extended test-ecosystems test-agents acceptance sim,'make $(target)') \
+	  $(foreach target,test-tools check check-js test-sdk test-system test-extended test-ecosystems test-agents acceptance sim,'make $(target)') \
 	  '.ci/as-new-user test TESTS="-m \"slow or not system\""' \
 	  'make sim-mutants' 'make sim-bootstraps SEEDS=30' 'make compare-rules OPTIONS=--seeds=30' \
 	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants' \
@@ -127,6 +128,18 @@ test-agents: agent-tools ## Test real coding agents against a stand-in model, in
 test-agents-smoke: AGENTS = codex
 test-agents-smoke: agent-tools ## Run only the tests in which the real Codex takes tasks from the start to the merge
 	@$(REAL_AGENTS) tests/real_agents/test_commands.py::test_a_task_is_done_reviewed_checked_and_merged
+
+# Nodes cannot run on this Python yet, since rocksdict has no build for it. The tests' nodes keep their data in memory.
+SDK_PYTHON := 3.15
+SDK_VENV   := .venv/sdk-$(SDK_PYTHON)
+
+.PHONY: test-sdk
+test-sdk: $(STAMP) ## Run the tests of the SDK and the reducer on Python 3.15, and replay the recorded logs there (FAILED=1)
+	@$(BIN)/uv venv --quiet --no-project --allow-existing --python $(SDK_PYTHON) $(SDK_VENV)
+	@$(BIN)/uv export --quiet --frozen --no-hashes --no-default-groups --group test --no-emit-project --no-emit-package rocksdict | \
+	  $(BIN)/uv pip install --quiet --no-config --python $(SDK_VENV) --requirements - --editable swoosh
+	@cp tests/helpers/standins/no_rocksdict.py $(SDK_VENV)/lib/python$(SDK_PYTHON)/site-packages/rocksdict.py
+	@$(subst $(BIN),$(SDK_VENV)/bin,$(PYTEST)) -q -n 2 -m 'not extended' tests/client tests/core tests/replay/test_golden_log.py
 
 .PHONY: deploy-check
 deploy-check: $(STAMP) ## Validate each file in deploy/ with a checker for its format; says which were skipped
@@ -418,7 +431,7 @@ FORCE:
 
 # Without the stamp, an interrupted install may have left half of a package.
 $(STAMP): $(BIN)/uv pyproject.toml uv.lock
-	@UV_PROJECT_ENVIRONMENT=.venv $(LOCKED) sh -c '$(UV_SYNC) $$(rm $@ 2>/dev/null || echo --reinstall) && touch $@'
+	@UV_PROJECT_ENVIRONMENT=.venv $(LOCKED) sh -c '$(BIN)/$(UV_SYNC) --python $(BIN)/python $$(rm $@ 2>/dev/null || echo --reinstall) && touch $@'
 
 .PHONY: test-tools
 test-tools: gitea go helm load-balancers ## Install the programs that the slow suite drives: Gitea, Go, Helm, Traefik, Caddy, HAProxy 3, and from npm a coding agent, an inspector of MCP servers, axe-core, Mocha, and tools for the API description

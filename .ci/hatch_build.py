@@ -10,17 +10,20 @@ from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
+TOP = Path(__file__).resolve().parents[1]
+"""This is the top of the repository, also when the SDK is built from its own folder."""
+
 
 class ManifestHook(BuildHookInterface):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         if version == "editable":
             return
-        for name in Path(self.root, ".ci/manifest").read_text(encoding="utf-8").splitlines():
+        for name in (TOP / ".ci/manifest").read_text(encoding="utf-8").splitlines():
             if any(fnmatchcase(name, pattern) for pattern in self.config.get("exclude", ())):
                 continue
             for pattern, folder in self.config["folders"].items():
                 if not fnmatchcase(name, pattern):
                     continue
-                if not Path(self.root, name).is_file():
+                if not (TOP / name).is_file():
                     raise FileNotFoundError(f"{name} is missing. If you have removed it, run `make manifest`.")
-                build_data["force_include"][name] = Path(folder, name).as_posix()
+                build_data["force_include"][str(TOP / name)] = Path(folder, name).as_posix()
