@@ -18,7 +18,8 @@ if ! bin/python3.14 -I -c ''; then
 fi
 # The services cannot write bytecode. Without it, each start would compile what it imports.
 bin/python3.14 -I -m compileall -q -j 0 -x '/(site-packages|test)/' lib/python3.14 >&2
-find . -name __pycache__ -prune -o -type f ! -name files.sha256 -exec sha256sum {} + > files.sha256
+hashes=$(find . -name __pycache__ -prune -o -type f -exec sha256sum {} +)
+printf '%s\n' "$hashes" > files.sha256
 sync --file-system .
 
 trap 'rm -f "$folder/download.tar.gz"' EXIT
