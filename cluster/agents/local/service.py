@@ -13,6 +13,7 @@ import shlex
 import shutil
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from importlib.metadata import distribution
 from pathlib import Path
 
 import msgspec
@@ -22,7 +23,7 @@ from cluster.agents.policy.rules import NOTIFY_URLS_VARIABLE
 from cluster.common.text import to_one_line
 from cluster.local_cluster.files import get_service_settings_path, get_up_log_path
 from cluster.local_cluster.home import RepositoryHome, get_user_config_folder, replace_private_file
-from cluster.runtime.children import ChildProcess, StdioTarget, build_python_command
+from cluster.runtime.children import ChildProcess, StdioTarget
 from cluster.runtime.clock import Clock
 from cluster.runtime.durable import replace_file_atomically
 from cluster.runtime.paths import exists, is_dir
@@ -136,8 +137,14 @@ def derive_unit_name(home: RepositoryHome) -> str:
 
 
 def build_service_command(home: RepositoryHome) -> tuple[str, ...]:
-    """Return the command that a supervisor runs. It needs no variable and no particular working directory."""
-    return build_python_command("cluster", "up", home.top, AS_SERVICE_FLAG)
+    """Return the command that a supervisor runs. It needs no variable and no particular working directory.
+
+    It is the installed program `swoosh`, whose path stays the same when an upgrade changes the version of Python.
+    """
+    for file in distribution("swoosh").files or ():
+        if file.parts[-2:] == ("bin", "swoosh"):
+            return (os.path.normpath(file.locate()), "up", str(home.top), AS_SERVICE_FLAG)
+    raise OSError("this installation has no program `swoosh` for the service to run; install SWOOSH again")
 
 
 def format_install_command(home: RepositoryHome, options: Sequence[str]) -> str:

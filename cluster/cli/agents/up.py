@@ -475,10 +475,11 @@ def up(
 
 def _restart_with_service_settings(repository: Path) -> NoReturn:
     """Replace this process, since variables such as SSL_CERT_FILE are read while Python starts."""
-    from cluster.agents.local.service import build_service_command, load_service_settings
+    from cluster.agents.local.service import AS_SERVICE_FLAG, load_service_settings
     from cluster.agents.local.up_context import EXPECTED_ERRORS
     from cluster.local_cluster.background import replace_this_process
     from cluster.local_cluster.home import find_repository_home
+    from cluster.runtime.children import build_swoosh_command
 
     try:
         home = run_async_command(find_repository_home(repository))
@@ -486,7 +487,7 @@ def _restart_with_service_settings(repository: Path) -> NoReturn:
             raise ValueError(f"{home.top} has no service; `swoosh up --service` with your options sets one up")
     except EXPECTED_ERRORS as error:
         exit_with_error(str(error))
-    replace_this_process((*build_service_command(home), *settings.options), settings.variables)
+    replace_this_process(build_swoosh_command("up", home.top, AS_SERVICE_FLAG, *settings.options), settings.variables)
 
 
 def _repeat_stored_service_command(repository: Path) -> None:

@@ -5,6 +5,8 @@ import os
 import shutil
 import signal
 import subprocess
+import sysconfig
+from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
@@ -68,6 +70,14 @@ async def install(home, agent="claude", error=None):
     await install_service(
         UpOptions(home.top, (), rules, LocalClusterOptions(), agents, notify=["ntfys://secret"]), prepare
     )
+
+
+async def test_the_unit_runs_the_installed_program_whose_path_names_no_python(home, tmp_path):
+    await install(home)
+    (unit,) = tmp_path.glob("systemd/user/*")
+    program = Path(sysconfig.get_path("scripts"), "swoosh")
+    assert f'\nExecStart="{program}" "up" ' in unit.read_text() and os.access(program, os.X_OK)
+    assert "site-packages" not in unit.read_text()
 
 
 async def test_the_terminals_variables_reach_the_service_but_not_its_unit(home, tmp_path, monkeypatch):
