@@ -4,7 +4,9 @@ A fresh clone has nothing else to go by, so each of these is checked by looking 
 """
 
 import re
+import sys
 import tomllib
+from importlib.metadata import packages_distributions
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -37,6 +39,20 @@ def test_every_package_in_the_lock_carries_its_hashes() -> None:
     files = [file for package in packages for file in [*package.get("wheels", []), package.get("sdist", {"hash": "-"})]]
     assert len(files) > len(packages)
     assert not [file for file in files if "hash" not in file]
+
+
+def test_the_sdk_declares_the_libraries_that_it_imports_in_the_versions_that_are_tested() -> None:
+    def read_lower_bounds(path):
+        project = tomllib.loads((ROOT / path).read_text(encoding="utf-8"))["project"]
+        return {each.partition(",")[0] for each in project["dependencies"]}
+
+    lines = "".join(file.read_text(encoding="utf-8") for file in (ROOT / "swoosh").rglob("*.py"))
+    imported = set(re.findall(r"^ *(?:import (?=\w+[\w.]*$)|from (?=[\w.]+ import))(\w+)", lines, re.MULTILINE))
+    providers = packages_distributions()
+    libraries = {providers[name][0].lower() for name in imported - sys.stdlib_module_names - {"swoosh"}}
+    declared = read_lower_bounds("swoosh/pyproject.toml")
+    assert {each.partition(">=")[0] for each in declared} == libraries
+    assert declared <= read_lower_bounds("pyproject.toml")
 
 
 def test_make_explains_every_target() -> None:

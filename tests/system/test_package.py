@@ -5,6 +5,7 @@ tests declare, would never be noticed.
 """
 
 import filecmp
+import json
 import os
 import re
 import shutil
@@ -22,6 +23,7 @@ import pytest
 from chaos.live import BackgroundProgram, find_free_base_port
 from cluster.http.page import MANUAL_FILES
 from tests.docs.pages import read_programs
+from tests.helpers.common.gits import Repository
 from tests.helpers.common.source_tree import read_manifest
 from tests.system.conftest import Start
 
@@ -32,6 +34,11 @@ pytestmark = pytest.mark.timeout(600)
 
 
 STRAY_CONTENT = b"# not " + b"ours\n"
+IMPORT_EVERYTHING = """
+import importlib, pkgutil, swoosh
+for module in pkgutil.walk_packages(swoosh.__path__, "swoosh."):
+    importlib.import_module(module.name)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -200,6 +207,48 @@ def test_the_sample_finishes_whatever_python3_is(installed: Path, start: Start, 
 def test_the_reducer_works_as_a_library_with_an_own_guard(installed: Path, tmp_path: Path) -> None:
     [(program, shown)] = read_programs(ROOT / "docs/reference/reducer.md")
     assert run(installed / "python", "-c", program, cwd=tmp_path) == shown
+
+
+def list_packages(environment):
+    listed = run(UV, "pip", "list", "--format", "json", "--python", environment, cwd=environment)
+    return {each["name"] for each in json.loads(listed)}
+
+
+@pytest.fixture(scope="module")
+def repository_url(checkout, tmp_path_factory):
+    clone = Repository(tmp_path_factory.mktemp("remote") / "swoosh")
+    shutil.copytree(checkout, clone.path, dirs_exist_ok=True)
+    clone.commit({})
+    return f"git+{clone.path.as_uri()}"
+
+
+def test_the_sdk_alone_runs_on_the_latest_python(repository_url, installed, start, tmp_path):
+    environment = tmp_path / "program"
+    python = environment / "bin" / "python"
+    run(UV, "venv", "--python", "3.15", environment, cwd=tmp_path)
+    run(UV, "pip", "install", "--python", environment, f"{repository_url}#subdirectory=swoosh", cwd=tmp_path)
+    packages = list_packages(environment)
+    assert "swoosh-sdk" in packages and packages.isdisjoint({"swoosh", "rocksdict", "pysyncobj", "click", "rich"})
+    run(python, "-c", IMPORT_EVERYTHING, cwd=tmp_path)
+    [(program, shown)] = read_programs(ROOT / "docs/reference/reducer.md")
+    assert run(python, "-c", program, cwd=tmp_path) == shown
+
+    port = find_free_base_port(1)
+    run(installed / "swoosh", "init", "my-cluster", "--nodes", "1", "--base-port", str(port), cwd=tmp_path)
+    serve = (installed / "swoosh", "serve", "--config", "my-cluster/node-1/swoosh.toml")
+    start(BackgroundProgram(tmp_path / "log", *serve, cwd=tmp_path)).wait_for_log_pattern('"event": "serving"')
+    program, shown = read_programs(ROOT / "docs/clients.md")[0]
+    assert run(python, "-c", re.sub(r":810\d", f":{port + 1}", program), cwd=tmp_path) == shown
+
+
+def test_the_sdk_has_the_files_of_the_full_package(checkout, built, tmp_path):
+    run(UV, "build", "--quiet", "--wheel", "--out-dir", tmp_path, checkout / "swoosh", cwd=tmp_path)
+    [full_wheel], [sdk_wheel] = built.glob("*.whl"), tmp_path.glob("*.whl")
+    with zipfile.ZipFile(full_wheel) as full, zipfile.ZipFile(sdk_wheel) as sdk:
+        shared = {name for name in full.namelist() if name.startswith("swoosh/")} - {"swoosh/entry_point.py"}
+        assert {name for name in sdk.namelist() if ".dist-info/" not in name} == {*shared, "swoosh/LICENSE"}
+        assert [name for name in shared if sdk.read(name) != full.read(name)] == []
+    assert metadata(tmp_path)["Version"] == metadata(built)["Version"]
 
 
 def test_mcp_needs_no_extra(installed: Path, tmp_path: Path) -> None:
