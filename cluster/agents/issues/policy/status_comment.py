@@ -53,7 +53,6 @@ from cluster.agents.policy.status.task_status import (
     WaitingForIssue,
     derive_awaiting_input_status,
     derive_task_status,
-    is_waiting_for_person,
 )
 from cluster.agents.policy.tasks.dropping import format_dropped_dependency_warning
 from cluster.common.text import SHORT_COMMIT_DIGITS, to_short_line
@@ -202,8 +201,10 @@ def format_status_headline(task: BoardTask, found: TaskStatus) -> str:
             return f"this is merged as {commit[:SHORT_COMMIT_DIGITS]}"
         case DroppedStatus():
             return "the task is dropped"
+        case RetryLimitReached() | StuckUntilRetry():
+            return "this waits for a person"
         case _:
-            return f"this waits for {'a person' if is_waiting_for_person(found) else 'an agent'}"
+            return "this waits for an agent"
 
 
 def _format_status_detail(found: TaskStatus) -> str | None:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from cluster.agents.policy.reports.report import build_needs_you_entries, format_needs_you_section
-from cluster.agents.policy.status.task_status import derive_task_status, is_waiting_for_person
+from cluster.agents.policy.scheduling.scheduler import is_waiting_for_person
 from cluster.agents.policy.status.task_wording import describe_todays_usage
 from cluster.agents.policy.views.council import summarize_council
 from cluster.agents.policy.views.needs import BoardNeedsCollector
@@ -103,7 +103,7 @@ def format_task_list_footer(source: BoardViewInputs, shown: Sequence[str]) -> It
 
 
 def _find_tasks_needing_user(board: BoardSnapshot) -> set[str]:
-    return {name for name in board.active if is_waiting_for_person(derive_task_status(name, board))}
+    return {name for name in board.active if is_waiting_for_person(name, board)}
 
 
 def _count_unfinished_by_state(board: BoardSnapshot) -> Counter[str]:

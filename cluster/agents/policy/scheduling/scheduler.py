@@ -197,6 +197,12 @@ def find_wait(name: str, board: BoardSnapshot) -> TaskWait | None:
     return find_task_wait(name, board.tasks[name], BoardConditions(board.rules, board.tasks, board.council))
 
 
+def is_waiting_for_person(name: str, board: BoardSnapshot) -> bool:
+    """Return whether a person must act on the task ``name``, whichever agents are present and even without a pause."""
+    wait = find_wait(name, board)
+    return wait is not None and wait.needs_person and wait is not TaskWait.PAUSE
+
+
 def count_finished_tasks(board: BoardSnapshot) -> int:
     """Count the board's finished tasks. A blocked task waits until this count reaches a certain value."""
     return board.totals.finished

@@ -348,13 +348,6 @@ def derive_awaiting_input_status(task: BoardTask) -> AwaitingInputStatus | None:
     return EndedWithQuestion(reason) if code == AttemptOutcome.QUESTION else StuckUntilRetry(code, reason)
 
 
-def is_waiting_for_person(status: TaskStatus) -> bool:
-    """Return whether only a person's answer, verdict or retry can advance the task, whichever agents are present."""
-    return (
-        status.needs_person if isinstance(status, InReview) else isinstance(status, AwaitingInputStatus | PlanProposed)
-    )
-
-
 def find_last_return_reason(task: BoardTask) -> TaskReturnReason | ReturnedQuestionAnswered | None:
     """Return why an open or stuck ``task`` was last returned to the board, or None if the task is new."""
     last = next((each for each in reversed(task.attempts or ()) if each.role == AttemptRole.WORK), None)
