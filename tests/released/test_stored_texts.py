@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.issues.policy import decision, issue_tasks
+from cluster.agents.issues.policy import closing, issue_tasks
 from cluster.agents.policy import rules
 from cluster.agents.policy.attempts import replies
 from cluster.agents.policy.plans import model, proposals
@@ -17,7 +17,7 @@ from swoosh import wait_reasons
     [
         (issue_tasks.CLOSED, "its issue was closed"),
         (issue_tasks.REOPENED, "its issue was opened again"),
-        (decision.ISSUE_GONE_REASON, "its issue was deleted or moved"),
+        (closing.ISSUE_GONE_REASON, "its issue was deleted or moved"),
         (rules.APPROVALS_LOWERED_REASON, "fewer approvals are needed now"),
         (replies.UNCHANGED_EVIDENCE_PREFIX, "unchanged:"),
         (model.PHASE_INTRODUCTION_PREFIX, "About its phase:\n\n"),

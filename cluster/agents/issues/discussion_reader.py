@@ -10,15 +10,8 @@ from cluster.agents.forges.policy.attachments import DownloadFailure, locate_att
 from cluster.agents.forges.policy.items import ForgeIssue, ForgeRepository
 from cluster.agents.forges.policy.material import Omission, OmissionCause
 from cluster.agents.forges.policy.quotations import QuotableText, list_copied_texts
-from cluster.agents.issues.policy.discussion import (
-    LINKED_ISSUES_MAX,
-    CollaboratorAction,
-    Discussion,
-    DiscussionSelector,
-    IssueThread,
-    PassedText,
-    list_linked_issues,
-)
+from cluster.agents.issues.policy.discussion import LINKED_ISSUES_MAX, Discussion, DiscussionSelector
+from cluster.agents.issues.policy.issue_thread import CollaboratorAction, IssueThread, PassedText, list_linked_issues
 
 _LinkedIssue = tuple[IssueThread, PassedText | OmissionCause] | OmissionCause
 

@@ -22,7 +22,7 @@ from cluster.agents.forges.policy.polling import (
     SECONDS_MIN,
     compute_poll_interval_seconds,
 )
-from cluster.agents.issues.policy import decision, due
+from cluster.agents.issues.policy import closing, due, task_comments
 from cluster.agents.issues.policy.facts import IssueFacts, ProjectFacts, RefusedIssueStep
 from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL, derive_issue_task_id, qualify_issue_task_id
 from cluster.agents.issues.policy.issue_view import IssueView
@@ -403,7 +403,7 @@ class IssueSync:
         issue.is_pull_merged = bool(
             task
             and not task.brief
-            and decision.needs_pull_merge_status(view, task)
+            and closing.needs_pull_merge_status(view, task)
             and await self._is_task_work_merged(name, task)
         )
         if view and view.has_activity_since(issue.view):
@@ -503,7 +503,7 @@ class IssueSync:
                 has_time = is_urgent or self._clock.monotonic() < until
                 if has_time and self._writer.may_write_now(each.number, writes, is_urgent=is_urgent):
                     await self._run_with_issue_backoff(each, self._write_issue_updates)
-            elif not facts.is_brief and (step := decision.decide_sync_finished_step(each.view, facts.task)):
+            elif not facts.is_brief and (step := closing.decide_sync_finished_step(each.view, facts.task)):
                 board = await self._take_step(each, facts, step)
             elif facts.is_closed_brief and not self._only_brief:
                 del self._followed[each.number]  # until it changes, or has work again
@@ -537,7 +537,7 @@ def _extract_relevant_state(facts: IssueFacts) -> object:
 
 
 def _rank_write_urgency(facts: IssueFacts) -> tuple[bool, bool]:
-    is_question = facts.task is not None and decision.get_question_marker(facts.task) is not None
+    is_question = facts.task is not None and task_comments.get_question_marker(facts.task) is not None
     return not (is_question or facts.is_brief), facts.task is not None and facts.task.state == TaskState.OPEN
 
 
@@ -547,4 +547,4 @@ def _needs_tracking_at_start(task: BoardTask) -> bool:
     It must be read if the task is unfinished, or if the task's sync has begun but not ended. It need not be read for a
     finished task that no helper has ever tracked.
     """
-    return not task.is_finished or (bool(task.handled) and not decision.is_issue_sync_finished(task))
+    return not task.is_finished or (bool(task.handled) and not closing.is_issue_sync_finished(task))

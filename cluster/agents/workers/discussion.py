@@ -22,9 +22,10 @@ from cluster.agents.forges.policy.material import (
 )
 from cluster.agents.interfaces import DISCUSSION_FOLDER, Workspace
 from cluster.agents.issues.discussion_reader import DiscussionReader
-from cluster.agents.issues.policy.discussion import Discussion, WantedFile
+from cluster.agents.issues.policy.discussion import Discussion
 from cluster.agents.issues.policy.discussion_files import FILE_BYTES_MAX, FILES_MAX, CheckedFile, check_attachment
 from cluster.agents.issues.policy.issue_tasks import hash_title_and_text
+from cluster.agents.issues.policy.wanted_files import WantedFile
 from cluster.agents.policy.attempts.supervision import StopRunOrder
 from cluster.agents.policy.issue_notes import read_passed_edit
 from cluster.agents.workers.background import TaskIssue, find_task_issue

@@ -15,13 +15,10 @@ from msgspec.structs import replace
 
 from cluster.agents.forges.policy.attachments import DownloadFailure
 from cluster.agents.forges.policy.material import Material, Omission, OmissionCause, PartKind
-from cluster.agents.issues.policy.discussion import (
-    LINKED_ISSUES_MAX,
-    Discussion,
-    PassedText,
-    WantedFile,
-)
+from cluster.agents.issues.policy.discussion import LINKED_ISSUES_MAX, Discussion
 from cluster.agents.issues.policy.discussion_files import FILE_BYTES_MAX, FILES_MAX, CheckedFile, redact_secrets
+from cluster.agents.issues.policy.issue_thread import PassedText
+from cluster.agents.issues.policy.wanted_files import WantedFile
 from cluster.common.received_text import sanitize_text
 from cluster.common.text import format_as_quotation, format_count_with_noun, format_name_list, to_short_line
 from swoosh.state import BoardTask, ForgeKind, TaskMessage

@@ -7,8 +7,9 @@ import pytest
 
 from cluster.agents.forges.policy.attachments import is_storage_url, locate_attachment
 from cluster.agents.issues.discussion_reader import DiscussionReader
-from cluster.agents.issues.policy.discussion import LINKED_ISSUES_MAX, IssueThread, _is_unchanged_since
+from cluster.agents.issues.policy.discussion import LINKED_ISSUES_MAX
 from cluster.agents.issues.policy.discussion_files import FILES_MAX
+from cluster.agents.issues.policy.issue_thread import IssueThread, _is_unchanged_since
 from cluster.agents.workers import discussion
 from cluster.agents.workers.background import find_task_issue
 from cluster.agents.workers.brief_prompts import build_verification_prompt

@@ -12,8 +12,9 @@ from cluster.agents.forges.documents import GHOST_LOGIN
 from cluster.agents.forges.policy.polling import WRITES_AT_ONCE
 from cluster.agents.forges.registry import create_forge_client
 from cluster.agents.interfaces import RemoteUnavailable
-from cluster.agents.issues.policy.decision import COMMENT_BACKLOG_MAX, ISSUE_GONE_REASON
+from cluster.agents.issues.policy.closing import ISSUE_GONE_REASON
 from cluster.agents.issues.policy.issue_tasks import CLOSED, REOPENED
+from cluster.agents.issues.policy.task_comments import COMMENT_BACKLOG_MAX
 from cluster.agents.issues.reader import IssueReader
 from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE
 from cluster.http.whoosh import issues

@@ -10,7 +10,7 @@ from msgspec import structs
 from cluster.agents.forges.policy.items import ForgeComment, ForgeConversation, ForgeIssue
 from cluster.agents.forges.policy.material import SHORTENED_NOTE, PartKind
 from cluster.agents.interfaces import ShellAccess
-from cluster.agents.issues.policy.discussion import IssueThread, PassedText
+from cluster.agents.issues.policy.issue_thread import IssueThread, PassedText
 from cluster.agents.policy.issue_notes import has_missed_edit
 from cluster.agents.pull_requests.policy import decision, feedback, reply_comments
 from cluster.agents.pull_requests.policy.description import build_missed_edit_notice

@@ -11,7 +11,7 @@ from enum import Enum, auto
 from cluster.agents.councils.policy.briefs import has_text_of, list_brief_work
 from cluster.agents.forges.policy.material import remove_gap_notes
 from cluster.agents.forges.policy.trust import TextTrust, decide_agent_text
-from cluster.agents.issues.policy.decision import ISSUE_GONE_REASON
+from cluster.agents.issues.policy.closing import ISSUE_GONE_REASON
 from cluster.agents.issues.policy.facts import IssueFacts
 from cluster.agents.issues.policy.issue_tasks import CLOSED, REOPENED
 from cluster.agents.issues.policy.issue_view import IssueView

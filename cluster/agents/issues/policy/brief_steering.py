@@ -11,7 +11,7 @@ from typing import assert_never
 
 from cluster.agents.forges.policy.comments import is_stop_command
 from cluster.agents.forges.policy.items import ForgeComment
-from cluster.agents.issues.policy import decision
+from cluster.agents.issues.policy import task_comments
 from cluster.agents.issues.policy.brief_decision import BriefEdit, classify_edit
 from cluster.agents.issues.policy.commands import (
     CommandVerb,
@@ -49,7 +49,7 @@ def get_plan_marker(goal: BoardTask) -> str | None:
 
 def get_question_marker(task: BoardTask) -> str | None:
     """Return the marker of the comment for the open question of one of a brief's tasks, or None if it has none."""
-    marker = decision.get_question_marker(task)
+    marker = task_comments.get_question_marker(task)
     return marker and f"{marker} of {task.number} at {task.since_ms}"
 
 
@@ -73,7 +73,9 @@ def decide_comment_reactions(view: IssueView, facts: IssueFacts) -> Iterator[Com
         is_done = view.has_reply_to(comment) or any(
             each.handled and comment.id in each.handled.latest for each in related
         )
-        is_backlog = comment not in new[-decision.COMMENT_BACKLOG_MAX :] and not view.is_posted_after(comment, STATUS)
+        is_backlog = comment not in new[-task_comments.COMMENT_BACKLOG_MAX :] and not view.is_posted_after(
+            comment, STATUS
+        )
         if is_done or is_backlog or not (reaction := _decide_reaction(view, facts, goal, comment)):
             settled.append(comment)
         elif why := facts.find_refusal(reaction):
@@ -85,7 +87,7 @@ def decide_comment_reactions(view: IssueView, facts: IssueFacts) -> Iterator[Com
         settled = [each for each in others if is_acceptance(each.text) and view.is_posted_after(each, plan)]
     if settled:
         yield SteerTask(
-            SteeringAction.NOTHING, {each.id: each.at_ms for each in settled[: decision.EVENTS_PER_STEP_MAX]}
+            SteeringAction.NOTHING, {each.id: each.at_ms for each in settled[: task_comments.EVENTS_PER_STEP_MAX]}
         )
 
 
@@ -128,7 +130,9 @@ def _decide_command(
             return _decide_retry(facts, comment, *_split_name(command.text, list(facts.work)))
         case CommandVerb.STOP:  # stopping.py has taken those that have an effect
             advice = "To stop the agents, write only `/swoosh stop`."
-            return IneffectiveComment(comment, decision.NOTHING_TO_STOP if is_stop_command(comment.text) else advice)
+            return IneffectiveComment(
+                comment, task_comments.NOTHING_TO_STOP if is_stop_command(comment.text) else advice
+            )
         case CommandVerb.UNMET:
             return _decide_unmet(goal, comment, command.text)
         case _:
@@ -200,7 +204,7 @@ def _decide_answer(
         return IneffectiveComment(comment, "The question has been answered already, or none was asked.")
     if len(asking) > 1 or not text:
         return IneffectiveComment(comment, f"Write {_format_commands(CommandVerb.ANSWER, asking)}, and your answer.")
-    if not decision.is_valid_answer(facts.work[asking[0]], text):
+    if not task_comments.is_valid_answer(facts.work[asking[0]], text):
         return IneffectiveComment(comment, "Answer with only one of the choices that the agent offers.")
     return SteerTask(SteeringAction.ANSWER, {comment.id: comment.at_ms}, comment.by, text, asking[0])
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from cluster.agents.forges.policy.attachments import DownloadedFile
 from cluster.agents.forges.policy.material import OmissionCause
-from cluster.agents.issues.policy.discussion import WantedFile
+from cluster.agents.issues.policy.wanted_files import WantedFile
 from cluster.agents.policy.scrubbing import redact_known_secrets
 from cluster.common.text import get_secret_scanner
 

@@ -21,8 +21,9 @@ from cluster.agents.forges.policy.items import (
 from cluster.agents.forges.policy.material import Material, Part, TextTrust, remove_gap_notes
 from cluster.agents.forges.policy.mentions import is_addressed_to_swoosh, list_people_to_ask
 from cluster.agents.forges.policy.trust import Endorsement, decide_agent_text, remove_outside_quotations
-from cluster.agents.issues.policy.discussion import Discussion, IssueThread
+from cluster.agents.issues.policy.discussion import Discussion
 from cluster.agents.issues.policy.issue_tasks import hash_title_and_text
+from cluster.agents.issues.policy.issue_thread import IssueThread
 from cluster.common.received_text import sanitize_text
 from swoosh.state import BoardTask
 
@@ -37,6 +38,11 @@ def parse_status_project(comment: ForgeComment) -> str | None:
     """Return the ``ProjectFacts.unique_name`` in the footer of a status comment, if it has one."""
     found = _OWNER_PATTERN.search(comment.text)
     return found[1] if found else None
+
+
+def select_unhandled_events(task: BoardTask, *events: ForgeEvent | None) -> dict[str, int]:
+    """Map the ids of those ``events`` that the task has not handled yet to their times, as a step names them."""
+    return {event.id: event.at_ms for event in events if event and not task.has_handled(event.id, event.at_ms)}
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ from cluster.agents.forges.policy.comments import is_stop_command, parse_comment
 from cluster.agents.forges.policy.items import BOARD_BRIEF_LABEL, ForgeComment
 from cluster.agents.forges.policy.material_notices import format_material_notices
 from cluster.agents.forges.policy.trust import TextTrust
-from cluster.agents.issues.policy import decision, obstacles
+from cluster.agents.issues.policy import closing, obstacles, task_comments, task_text
 from cluster.agents.issues.policy.edit_messages import explain_late_edit, is_edit_passed_on
 from cluster.agents.issues.policy.facts import IssueFacts, RefusedIssueStep
 from cluster.agents.issues.policy.issue_edits import announce_unapproved_edit, format_approval_instructions, lacks_edit
@@ -70,11 +70,11 @@ def decide_task_writes(
 ) -> Iterator[IssueWrite]:
     """Yield the writes that are due, once all due steps have been taken except those in ``refusals``."""
     task = facts.task
-    if task and (marker := decision.get_question_marker(task)):
+    if task and (marker := task_comments.get_question_marker(task)):
         yield from post_with_mention(view, marker, ("**SWOOSH: the agent has a question.**", *format_question(task)))
-    if task and (answer := decision.find_accepted_answer(view, task)):
+    if task and (answer := task_comments.find_accepted_answer(view, task)):
         yield from post_once(view, f"answer {answer[0].id}", [_format_answer_confirmation(*answer)])
-    for each in decision.list_ineffective_commands(view, task) if task else ():
+    for each in task_comments.list_ineffective_commands(view, task) if task else ():
         yield from post_reply(view, each)
     if task and not task.is_finished and not find_forge_problem(facts.name, facts.board):
         yield from _reply_to_stop_with_text(view, task)
@@ -83,7 +83,7 @@ def decide_task_writes(
     is_removed = task and task.removed  # it cannot record which helper posts a new comment
     if view.find_swoosh_comment(STATUS) or (view.issue.is_open and (task or view.has_task_label) and not is_removed):
         yield from update_status(view, _format_status_paragraphs(view, facts, refusals))
-    if task and view.issue.is_open and is_merged_at_forge(task) and not decision.is_issue_sync_finished(task):
+    if task and view.issue.is_open and is_merged_at_forge(task) and not closing.is_issue_sync_finished(task):
         yield CloseIssue()
 
 
@@ -133,7 +133,7 @@ def _format_status_paragraphs(
         yield STOP_NOTICE
     has_current_text = not view.differs_from_task(task) or is_edit_passed_on(view, task)
     yield from format_material_notices(view.collect_material(task, has_current_text=has_current_text))
-    if decision.get_question_marker(task):
+    if task_comments.get_question_marker(task):
         yield from format_question(task)
     elif detail := _format_status_detail(status):
         yield format_safe_block_quote(detail)
@@ -145,7 +145,7 @@ def _format_status_paragraphs(
         yield (
             f"Pull request ({escape_as_one_line(task.pull_request.state)}): {escape_as_one_line(task.pull_request.url)}"
         )
-    if decision.is_kept_for_open_pull_request(view, task):
+    if closing.is_kept_for_open_pull_request(view, task):
         yield "Its author has closed this issue. The pull request stays open: merge it, or close it to drop the task."
     yield from map(_format_refusal, refusals)
     if not task.is_finished and not any(isinstance(each.step, EditTask) for each in refusals):
@@ -178,7 +178,7 @@ def format_status_headline(task: BoardTask, found: TaskStatus) -> str:
     agent = escape_as_one_line(task.agent)
     match found:
         case AgentAwaitingAnswer():
-            return f"{agent} waits for {'an answer' if decision.get_question_marker(task) else 'a permission'}"
+            return f"{agent} waits for {'an answer' if task_comments.get_question_marker(task) else 'a permission'}"
         case AgentWorking():
             return f"{agent} works on this" + (f" (attempt {task.claims})" if task.claims > 1 else "")
         case WaitingForIssue(wait):
@@ -255,7 +255,7 @@ def _format_answer_confirmation(comment: ForgeComment, words: str) -> str:
 def _format_next_action_advice(view: IssueView, name: str, task: BoardTask, found: TaskStatus) -> str | None:
     """Say what a person can do next about the task."""
     match found:
-        case _ if decision.get_question_marker(task):
+        case _ if task_comments.get_question_marker(task):
             return None
         case AgentAwaitingAnswer() | StuckUntilRetry(WaitCause.BUDGET) | PlanProposed() | InReview(needs_person=True):
             return f"This cannot be decided here. In a clone of the repository, run `swoosh task show {name}`."
@@ -325,7 +325,7 @@ def explain_untaken_issue(view: IssueView) -> Iterator[PostIssueComment]:
 def _explain_text_mismatch(view: IssueView, task: BoardTask) -> Iterator[str]:
     if not view.has_task_label or not view.differs_from_task(task):
         return
-    if view.is_text_approved and not decision.may_be_edited_on_board(view, task) and not can_change_task_text(task):
+    if view.is_text_approved and not task_text.may_be_edited_on_board(view, task) and not can_change_task_text(task):
         yield f"The issue was edited after the work had begun. {explain_late_edit(view, task)}"
     else:
         yield f"This issue's text now differs from the task's. {format_approval_instructions(view)}"
