@@ -21,6 +21,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from chaos.simulation.http import open_connection, start_app
 from chaos.simulation.process import CURRENT
 from chaos.simulation.virtual_time import VirtualLoop
+from cluster.helper.receive import build_receiver_app
+from cluster.helper.receiver import AssetEffectRequest, EffectReceiver
 from cluster.providers.archive import ArchiveSettings
 from cluster.providers.bubble import BubbleSettings
 from cluster.providers.environment import EffectReceiverSettings
@@ -30,8 +32,6 @@ from cluster.runtime.clock import Clock
 from cluster.security.node_key import NodeKey
 from cluster.standins.kaching import SimulatedLicenseAuthority, build_authority_app
 from cluster.storage.archive import ArchiveFile, MemoryArchiveFolder
-from cluster.worker.receive import build_receiver_app
-from cluster.worker.receiver import AssetEffectRequest, EffectReceiver
 from swoosh.hashing import compute_raw_sha256
 from swoosh.machine import Machine
 from swoosh.state import Asset, ProjectRegions

@@ -1,7 +1,7 @@
 """Runs the ``git`` program, in the user's repository or in a workspace.
 
 The user's own settings, hooks and credentials apply here. For repositories that are not trusted, see
-``cluster.worker.repository``. A command never prompts, has a time limit, and is stopped when its caller is cancelled.
+``cluster.helper.repository``. A command never prompts, has a time limit, and is stopped when its caller is cancelled.
 """
 
 from __future__ import annotations

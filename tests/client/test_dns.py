@@ -15,12 +15,12 @@ from cluster.agents.git.remote import GitRemoteUnavailable, SharedRemote
 from cluster.agents.notifications.apprise_process import send_with_apprise
 from cluster.cli.operations.health_survey import fetch_health_of_endpoints
 from cluster.git.command import Git
+from cluster.helper.repository import GitRepositoryReader
 from cluster.http.connections import serve_app_on_port
 from cluster.network.outbound import OutboundCall, OutboundHttpTransport
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.git_dns import find_git_lookup_problem
 from cluster.telemetry import traces
-from cluster.worker.repository import GitRepositoryReader
 from swoosh.client import dns
 from swoosh.client.transport import HttpTransport, RequestNotSent
 from tests.helpers.standins.name_server import NO_SUCH_NAME, serve_names

@@ -11,14 +11,14 @@ import pytest
 from structlog.testing import capture_logs
 
 from chaos.simulation.outside_systems import Assets, Ledger
+from cluster.helper.receive import build_receiver_app
+from cluster.helper.receiver import EffectReceiver
 from cluster.http import parameters
 from cluster.http.connections import serve_app_on_port
 from cluster.http.legacy_proxy import ShimProxy
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.runtime.clock import SystemClock
 from cluster.security.bearer_tokens import WHOOSH_ROLES, BearerAccessConfig
-from cluster.worker.receive import build_receiver_app
-from cluster.worker.receiver import EffectReceiver
 from swoosh.client.retry import Policy
 from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import SPEC, Caller, Serve

@@ -9,8 +9,8 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from cluster.agents.notifications.sending import NotificationSendFailed, send_notification
+from cluster.helper.repository import RepositoryUnreachable
 from cluster.runtime.clock import SystemClock
-from cluster.worker.repository import RepositoryUnreachable
 from tests.helpers.common.caller_tls import Authority
 from tests.helpers.common.gits import git
 

@@ -20,8 +20,8 @@ import pytest
 
 from chaos.live import LiveCluster
 from chaos.live.outside import DEPLOY
+from cluster.helper.corpus import Corpus
 from cluster.providers import role_profiles
-from cluster.worker.corpus import Corpus
 from tests.helpers.common.gits import Repository
 from tests.helpers.needs import needs
 from tests.helpers.node.sealed import seal_for

@@ -1,4 +1,4 @@
-"""Implements ``swoosh helper``, which uses ``cluster.worker.helper`` to merge work and serve councils for all
+"""Implements ``swoosh helper``, which uses ``cluster.helper.helper`` to merge work and serve councils for all
 projects.
 """
 
@@ -91,7 +91,7 @@ def helper(
     from cluster.agents.workspace.sandbox import choose_sandbox_mode
     from cluster.agents.workspace.settings import WorkspaceOptions
     from cluster.git.credentials import FORGE_CREDENTIALS
-    from cluster.worker.helper import ForgeAccess, Helper, HelperSettings
+    from cluster.helper.helper import ForgeAccess, Helper, HelperSettings
 
     if forge:
         hide_forge_tokens()

@@ -58,7 +58,7 @@ class LocalServer:
         self, board: Board, workspaces: WorkspaceFactory, check_seconds: float, say: Callable[[str], None]
     ) -> None:
         from cluster.agents.councils.driver import CouncilDriver
-        from cluster.worker.git_content import GitContent
+        from cluster.helper.git_content import GitContent
 
         content = GitContent(workspaces, check_seconds, say)
         await CouncilDriver(board, content, SystemClock(), say).ingest_newest_commit()
@@ -66,8 +66,8 @@ class LocalServer:
     async def serve_council(
         self, board: Board, workspaces: WorkspaceFactory, check_seconds: float, say: Callable[[str], None]
     ) -> None:
-        from cluster.worker.council import CouncilService
-        from cluster.worker.git_content import GitContent
+        from cluster.helper.council import CouncilService
+        from cluster.helper.git_content import GitContent
 
         async def open_content() -> GitContent:
             return GitContent(workspaces, check_seconds, say)

@@ -17,7 +17,7 @@ from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.options import EXISTING_FILE, read_json_object, read_user_file
 from cluster.cli.common.project_options import create_key_option, project_option
 from cluster.common.durations import SecondsRange
-from cluster.worker.common import StepDecider, WorkerDone, WorkerGaveUp, run_worker_loop
+from cluster.helper.common import StepDecider, WorkerDone, WorkerGaveUp, run_worker_loop
 from swoosh.client import Client, Key
 from swoosh.regions.environment import Allocation
 from swoosh.settings_errors import convert_settings
@@ -72,8 +72,8 @@ def provision(
     It waits until this environment is healthy. If you start it again, it continues where it stopped. Exit 0 on success,
     else 1.
     """
+    from cluster.helper.provision import EmptyEnvironmentWorker, ProvisioningWorker, TeardownWorker
     from cluster.runtime.clock import SystemClock
-    from cluster.worker.provision import EmptyEnvironmentWorker, ProvisioningWorker, TeardownWorker
 
     if no_assets and (wanted or assets or teardown):
         raise click.UsageError("--no-assets cannot be combined with --asset, --assets or --teardown")
@@ -128,7 +128,7 @@ def receive(listen: str, root: Path, units: int, token: Path | None) -> None:
     and deletes the directory when the asset is removed.
     """
     from cluster import config
-    from cluster.worker.receive import serve_receiver
+    from cluster.helper.receive import serve_receiver
 
     host, _, port = listen.rpartition(":")
     if not host or not port.isdecimal():
@@ -168,12 +168,12 @@ def ingest(
     """
     from cluster.cli.projects.policy import load_policy_or_exit
     from cluster.config import select_environment_variables
+    from cluster.helper.corpus import Corpus
+    from cluster.helper.ingest import IngestionWorker
+    from cluster.helper.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader
     from cluster.network.repositories import parse_repository_address
     from cluster.runtime.clock import SystemClock
     from cluster.shhh.scanner import Scanner
-    from cluster.worker.corpus import Corpus
-    from cluster.worker.ingest import IngestionWorker
-    from cluster.worker.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader
 
     try:
         named = parse_repository_address(repository) if repository else None
@@ -227,9 +227,9 @@ def run_project(
     It proposes the steps from planning through work and review to the submission, each as soon as the project is ready
     for it.
     """
+    from cluster.helper.corpus import Corpus
+    from cluster.helper.run import ExecutionSettings, ExecutionWorker
     from cluster.runtime.clock import SystemClock
-    from cluster.worker.corpus import Corpus
-    from cluster.worker.run import ExecutionSettings, ExecutionWorker
 
     granted = read_json_object(terms, "--terms")
     if set(granted) - set(_PLAN_TERM_NAMES):

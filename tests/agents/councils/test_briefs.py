@@ -13,9 +13,9 @@ from cluster.agents.local.plan_sync import PlanSync
 from cluster.agents.policy.plans.goals import NewGoal
 from cluster.agents.workers import prompts
 from cluster.cli.agents.up import up
+from cluster.helper.planning import plan_project_brief
 from cluster.local_cluster.home import find_repository_home
 from cluster.runtime.clock import SystemClock
-from cluster.worker.planning import plan_project_brief
 from tests.helpers.agents.solo_client import Killed, SoloBoardClient
 from tests.helpers.common.gits import Repository
 from tests.helpers.common.secrets import pem

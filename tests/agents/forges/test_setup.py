@@ -18,10 +18,10 @@ from cluster.agents.local.forge_use import ForgeConnector, ForgeOptions, set_up_
 from cluster.cli.common.queries import iter_project_rows
 from cluster.git.command import Git, GitError
 from cluster.git.credentials import FORGE_CREDENTIALS, ForgeCredentials, GitLogin
+from cluster.helper.helper import ForgeAccess, Helper, HelperSettings, _SharedStreamBoard
 from cluster.local_cluster.files import get_forge_settings_path
 from cluster.runtime import system
 from cluster.runtime.clock import ManualClock, SystemClock
-from cluster.worker.helper import ForgeAccess, Helper, HelperSettings, _SharedStreamBoard
 from swoosh.state import Delivery, ForgeKind
 from tests.helpers.agents.workspaces import attempt_to, inside, user
 from tests.helpers.needs import needs

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.worker.brief_issues import ClosedBriefSuspender
+from cluster.helper.brief_issues import ClosedBriefSuspender
 from tests.helpers.agents.brief_project import TEXT, BriefProject, CouncilBoard
 from tests.helpers.common.secrets import pem
 

@@ -14,9 +14,9 @@ from cluster.agents.local.helper_remedies import PLAIN_REMEDY
 from cluster.agents.local.runner_health import RunnerChecker
 from cluster.agents.policy.views.source import AgentActivity, LocalAgent
 from cluster.git.credentials import FORGE_CREDENTIALS
+from cluster.helper.helper_problems import HelperProblemReporter
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import run_until_first_ends
-from cluster.worker.helper_problems import HelperProblemReporter
 from swoosh.client import Board
 from swoosh.obstacles import describe_obstacle, list_obstacles
 from swoosh.state import AttemptCause

@@ -15,8 +15,8 @@ from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.receipts.store import RECEIPTS_REF
 from cluster.agents.take.manual_merge import build_manual_merge_advice
+from cluster.helper.helper import _SharedStreamBoard
 from cluster.local_cluster.home import find_repository_home
-from cluster.worker.helper import _SharedStreamBoard
 from tests.helpers.agents.merging import MergeProject, sure
 from tests.helpers.agents.worker_world import PROJECT, Killed
 

@@ -10,7 +10,7 @@ import pytest
 from cluster.agents.active_statechart import OLDEST_SUPPORTED_STATECHART
 from cluster.cli.common.queries import iter_project_rows
 from cluster.common.refusals import OLD_STATECHART_MESSAGE
-from cluster.worker.helper import (
+from cluster.helper.helper import (
     ACTIVATION_POLL_SECONDS,
     FAILURE_REMINDER_SECONDS,
     SERVICE_RETRY_SECONDS,
@@ -78,8 +78,8 @@ async def test_trouble_of_any_kind_is_told_again_after_an_hour(
             raise asyncio.CancelledError
         raise RuntimeError if clock.now else LookupError("first")
 
-    monkeypatch.setattr("cluster.worker.helper._open_project_repository", broken)
-    monkeypatch.setattr("cluster.worker.helper._has_remote_repository", AsyncMock(return_value=True))
+    monkeypatch.setattr("cluster.helper.helper._open_project_repository", broken)
+    monkeypatch.setattr("cluster.helper.helper._has_remote_repository", AsyncMock(return_value=True))
     asked = client(Script(), clock=clock)
     reporter = AsyncMock()
     helper = Helper(asked, iter_project_rows, HelperSettings(["p"]), clock, print)

@@ -18,13 +18,13 @@ import msgspec
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from cluster.common.slices import run_without_pauses
+from cluster.helper.common import StepDecider, WorkerDone, run_worker_loop
 from cluster.http import responses
 from cluster.http.bodies import board
 from cluster.http.windows import describe_open_windows
 from cluster.node.boards import BoardVersionCache, IndexedBoardCache
 from cluster.runtime.clock import SystemClock
 from cluster.shhh.policy import BUILT_IN
-from cluster.worker.common import StepDecider, WorkerDone, run_worker_loop
 from swoosh import state
 from swoosh.client import Client, Key, State
 from swoosh.client.transport import ClientEntropy, HttpReply

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from cluster.config import select_environment_variables
+from cluster.helper.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader, RepositoryLimits
 from cluster.runtime.clock import SystemClock
-from cluster.worker.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader, RepositoryLimits
 
 PERSON = ("-c", "user.name=Ada", "-c", "user.email=ada@example.org", "-c", "commit.gpgsign=false")
 

@@ -1,6 +1,6 @@
 """A provisioner in memory, and the connection to it, for tests of the environment provider without sockets.
 
-The receiver is the real one (cluster/worker/receiver.py); only its disk and the network are simulated. A request that
+The receiver is the real one (cluster/helper/receiver.py); only its disk and the network are simulated. A request that
 was sent arrives even if its caller dies meanwhile. The answer is then dropped.
 """
 
@@ -13,9 +13,9 @@ from typing import Any, Literal
 from urllib.parse import unquote, urlsplit
 
 from chaos.simulation.outside_systems import Assets, Ledger
+from cluster.helper.receiver import EffectReceiver, ReceiverResponse
 from cluster.network.outbound import OutboundCall, OutboundRules, Reply, UnreachableError
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
-from cluster.worker.receiver import EffectReceiver, ReceiverResponse
 
 URL = "http://receiver:9300"
 ADDRESS = "receiver:9300"

@@ -10,7 +10,7 @@ import unicodedata
 from collections import Counter
 from collections.abc import Callable, Sequence
 
-from cluster.worker.content import EXECUTABLE, FILE, SYMLINK, ContentTreeEntry
+from cluster.helper.content import EXECUTABLE, FILE, SYMLINK, ContentTreeEntry
 
 MAX_PATH_BYTES = 1_024
 MAX_NAME_BYTES = 255

@@ -22,16 +22,16 @@ from typing import Any
 
 import msgspec
 
+from cluster.helper import validation
+from cluster.helper.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, get_state_or_wait_reason
+from cluster.helper.content import SUBMODULE, ContentTreeEntry
+from cluster.helper.corpus import ContentMissing, Corpus
+from cluster.helper.repository import GitRepositoryReader, RepositoryUnreachable, UnacceptableContent
 from cluster.network.repositories import parse_repository_address
 from cluster.shhh.process_scanner import PROCESS_SCANNER
 from cluster.shhh.report import breach, select_quarantining_findings
 from cluster.shhh.scanner import Scanner, SecretFinding
 from cluster.shhh.tree import decode_for_scanning
-from cluster.worker import validation
-from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, get_state_or_wait_reason
-from cluster.worker.content import SUBMODULE, ContentTreeEntry
-from cluster.worker.corpus import ContentMissing, Corpus
-from cluster.worker.repository import GitRepositoryReader, RepositoryUnreachable, UnacceptableContent
 from swoosh.client import Client, State
 from swoosh.client.tasks import HOLD_REGIONS
 from swoosh.commit_source import CommitSource

@@ -18,12 +18,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
+from cluster.helper.content import EXECUTABLE, FILE, SUBMODULE, SYMLINK, ContentTreeEntry
+from cluster.helper.corpus import Corpus
 from cluster.network.repositories import ALLOWED_GIT_SCHEMES
 from cluster.runtime.children import ChildProcess
 from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.runtime.git_dns import build_git_address_options, find_git_lookup_problem
-from cluster.worker.content import EXECUTABLE, FILE, SUBMODULE, SYMLINK, ContentTreeEntry
-from cluster.worker.corpus import Corpus
 from swoosh.commit_source import CommitSource
 from swoosh.hashing import is_commit
 

@@ -39,16 +39,16 @@ from cluster.agents.project_repository import read_project_repository
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.settings import WorkspaceOptions
 from cluster.git.errors import RepositoryError
+from cluster.helper.brief_issues import ClosedBriefSuspender
+from cluster.helper.council import CouncilService
+from cluster.helper.git_content import GitContent
+from cluster.helper.helper_problems import HelperProblemReporter, warn_with_remedy
 from cluster.local_cluster.home import RepositoryHome, find_repository_home, open_cached_clone
 from cluster.network.node_list import HELPER_USER_AGENT
 from cluster.network.repositories import parse_repository_address
 from cluster.providers.lenient import is_project_of_issue
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
-from cluster.worker.brief_issues import ClosedBriefSuspender
-from cluster.worker.council import CouncilService
-from cluster.worker.git_content import GitContent
-from cluster.worker.helper_problems import HelperProblemReporter, warn_with_remedy
 from swoosh.client import Accepted, Board, Client, ClientError, Outcome, Unavailable
 from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.client.tasks import FullBoardSnapshot

@@ -16,8 +16,7 @@ import shutil
 from pathlib import Path
 from unicodedata import normalize
 
-from cluster.runtime.paths import exists, is_dir, is_file
-from cluster.worker.content import (
+from cluster.helper.content import (
     EXECUTABLE,
     SUBMODULE,
     SYMLINK,
@@ -27,6 +26,7 @@ from cluster.worker.content import (
     encode_tree,
     parse_tree_entries,
 )
+from cluster.runtime.paths import exists, is_dir, is_file
 from swoosh import canonical
 from swoosh.hashing import HASH_PREFIX, compute_file_digest
 

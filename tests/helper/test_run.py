@@ -10,9 +10,9 @@ import pytest
 
 from chaos.workload import steer
 from chaos.workload.steer import TOOLS
-from cluster.worker.common import POLL_INTERVAL_SECONDS, WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait
-from cluster.worker.corpus import Corpus
-from cluster.worker.run import ExecutionSettings, ExecutionWorker
+from cluster.helper.common import POLL_INTERVAL_SECONDS, WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait
+from cluster.helper.corpus import Corpus
+from cluster.helper.run import ExecutionSettings, ExecutionWorker
 from swoosh.client import Client
 from swoosh.outcome import Accepted
 from swoosh.state import ProjectRegions

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, run_worker_loop
+from cluster.helper.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, run_worker_loop
 from swoosh.client import State, Unavailable
 from swoosh.client.transport import HttpReply, ResponseLost
 from swoosh.outcome import ADVICE, Code

@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 from chaos.workload.steer import TOOLS
+from cluster.helper.common import WorkerDone
+from cluster.helper.corpus import Corpus
+from cluster.helper.ingest import IngestionWorker
+from cluster.helper.repository import RepositoryLimits
+from cluster.helper.run import ExecutionSettings, ExecutionWorker
 from cluster.network.repositories import parse_repository_address
-from cluster.worker.common import WorkerDone
-from cluster.worker.corpus import Corpus
-from cluster.worker.ingest import IngestionWorker
-from cluster.worker.repository import RepositoryLimits
-from cluster.worker.run import ExecutionSettings, ExecutionWorker
 from tests.helpers.agents.worker_world import Killed, World
 from tests.helpers.common.gits import Repository, git
 

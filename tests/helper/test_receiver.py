@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from chaos.simulation.outside_systems import Ledger
+from cluster.helper.receiver import EffectReceiver
 from cluster.runtime import exits
-from cluster.worker.receiver import EffectReceiver
 from swoosh.inputs import check_hashes
+from tests.helper.effects import DOWN, UP
 from tests.helpers.standins.receiver import Ground
-from tests.worker.effects import DOWN, UP
 
 
 class RestartableReceiver:

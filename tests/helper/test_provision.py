@@ -10,8 +10,8 @@ import pytest
 
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
-from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait
-from cluster.worker.provision import EmptyEnvironmentWorker, ProvisioningWorker, TeardownWorker
+from cluster.helper.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait
+from cluster.helper.provision import EmptyEnvironmentWorker, ProvisioningWorker, TeardownWorker
 from swoosh import state
 from swoosh.client import State
 from swoosh.outcome import Accepted

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from chaos.workload import steer
+from cluster.helper.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait
+from cluster.helper.corpus import ContentMissing, Corpus
+from cluster.helper.ingest import IngestionWorker
+from cluster.helper.repository import RepositoryLimits
 from cluster.network.repositories import parse_repository_address
-from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait
-from cluster.worker.corpus import ContentMissing, Corpus
-from cluster.worker.ingest import IngestionWorker
-from cluster.worker.repository import RepositoryLimits
 from swoosh.client import State
 from swoosh.commit_source import CommitSource
 from swoosh.outcome import Accepted

@@ -21,10 +21,10 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.common.text import get_secret_scanner
 from cluster.git.errors import RepositoryError
+from cluster.helper.content import SUBMODULE, ContentTreeEntry, compute_content_hash, encode_tree
+from cluster.helper.repository import KINDS_BY_GIT_MODE
 from cluster.shhh.scanner import SecretFinding
 from cluster.shhh.tree import decode_for_scanning
-from cluster.worker.content import SUBMODULE, ContentTreeEntry, compute_content_hash, encode_tree
-from cluster.worker.repository import KINDS_BY_GIT_MODE
 from swoosh.commit_source import CommitSource
 from swoosh.hashing import HASH_PREFIX, compute_file_digest
 from swoosh.state import TaskRules

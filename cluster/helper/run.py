@@ -24,8 +24,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from cluster.agents.plans.brief import InvalidBriefPlan, Plan, parse_brief_plan
-from cluster.providers.whoosh_settings import was_council_formed_by_whoosh
-from cluster.worker.common import (
+from cluster.helper.common import (
     POLL_INTERVAL_SECONDS,
     WorkerDone,
     WorkerGaveUp,
@@ -34,8 +33,9 @@ from cluster.worker.common import (
     attach_time_window_or_wait,
     get_state_or_wait_reason,
 )
-from cluster.worker.corpus import ContentMissing, Corpus, NoSuchDocument
-from cluster.worker.planning import ExplainedPlan, is_plan_for_submissions, plan_member_submissions, plan_project_brief
+from cluster.helper.corpus import ContentMissing, Corpus, NoSuchDocument
+from cluster.helper.planning import ExplainedPlan, is_plan_for_submissions, plan_member_submissions, plan_project_brief
+from cluster.providers.whoosh_settings import was_council_formed_by_whoosh
 from swoosh import canonical
 from swoosh import text as text_file
 from swoosh.client import Client, State

@@ -13,18 +13,18 @@ import pytest
 from aiohttp import web
 
 from cluster.config import select_environment_variables
-from cluster.network.repositories import parse_repository_address
-from cluster.runtime.clock import SystemClock
-from cluster.worker import validation
-from cluster.worker.content import SUBMODULE, ContentTreeEntry
-from cluster.worker.corpus import Corpus
-from cluster.worker.repository import (
+from cluster.helper import validation
+from cluster.helper.content import SUBMODULE, ContentTreeEntry
+from cluster.helper.corpus import Corpus
+from cluster.helper.repository import (
     INHERITED_GIT_VARIABLES,
     GitRepositoryReader,
     RepositoryLimits,
     RepositoryUnreachable,
     UnacceptableContent,
 )
+from cluster.network.repositories import parse_repository_address
+from cluster.runtime.clock import SystemClock
 from swoosh.commit_source import CommitSource
 from tests.helpers.common.gits import Repository, git
 from tests.helpers.common.web import served

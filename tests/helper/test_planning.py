@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.worker.planning import plan_project_brief
+from cluster.helper.planning import plan_project_brief
 
 FOR_ROLES = ["role-lead", "role-tester"]
 

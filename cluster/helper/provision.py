@@ -20,7 +20,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from cluster.worker.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, get_state_or_wait_reason
+from cluster.helper.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, get_state_or_wait_reason
 from swoosh.client import State
 from swoosh.client.tasks import HOLD_REGIONS
 from swoosh.client.transport import ClientClock

@@ -23,9 +23,7 @@ from cluster.agents.councils.driver import CouncilDriver
 from cluster.agents.councils.interfaces import CouncilRepository
 from cluster.agents.issues.driver import IssueSync
 from cluster.config import select_environment_variables
-from cluster.runtime.clock import Clock, wait_for_future_or_deadline
-from cluster.runtime.together import run_until_first_ends
-from cluster.worker.common import (
+from cluster.helper.common import (
     POLL_INTERVAL_SECONDS,
     StepDecider,
     WorkerDone,
@@ -35,11 +33,13 @@ from cluster.worker.common import (
     get_state_or_wait_reason,
     run_worker_loop,
 )
-from cluster.worker.corpus import ContentMissing, Corpus
-from cluster.worker.ingest import IngestionWorker
-from cluster.worker.provision import decide_empty_environment_step
-from cluster.worker.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader
-from cluster.worker.run import ExecutionSettings, ExecutionWorker
+from cluster.helper.corpus import ContentMissing, Corpus
+from cluster.helper.ingest import IngestionWorker
+from cluster.helper.provision import decide_empty_environment_step
+from cluster.helper.repository import INHERITED_GIT_VARIABLES, GitRepositoryReader
+from cluster.helper.run import ExecutionSettings, ExecutionWorker
+from cluster.runtime.clock import Clock, wait_for_future_or_deadline
+from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, Client, State
 from swoosh.client.tasks import HOLD_REGIONS, PROGRESS_ONLY_TRANSITIONS
 from swoosh.problems import Problem

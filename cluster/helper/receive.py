@@ -17,6 +17,7 @@ from typing import Literal
 
 from aiohttp import web
 
+from cluster.helper.receiver import EffectReceiver, ReceiverResponse
 from cluster.http.connections import serve_app_on_port
 from cluster.runtime import exits
 from cluster.runtime.durable import sync_directory
@@ -24,7 +25,6 @@ from cluster.runtime.exits import ExitCode
 from cluster.runtime.paths import exists, is_dir
 from cluster.runtime.process import catch_stop_signals
 from cluster.storage import append_file
-from cluster.worker.receiver import EffectReceiver, ReceiverResponse
 from swoosh.hashing import digest
 
 MAX_BODY_BYTES = 64 * 1024

@@ -12,8 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.network.repositories import parse_repository_address
-from cluster.worker.content import (
+from cluster.helper.content import (
     ENTRY_KINDS,
     ContentTreeEntry,
     MalformedTree,
@@ -21,7 +20,8 @@ from cluster.worker.content import (
     encode_tree,
     parse_tree_entries,
 )
-from cluster.worker.corpus import ContentMissing, Corpus
+from cluster.helper.corpus import ContentMissing, Corpus
+from cluster.network.repositories import parse_repository_address
 from tests.helpers.common.gits import Repository, git
 
 SCRIPT = Path(__file__).resolve().parents[2] / "docs" / "reference" / "content_hash.py"

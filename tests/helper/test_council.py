@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from chaos.workload import steer
+from cluster.helper.common import WorkerStep, WorkerWait
+from cluster.helper.content import EXECUTABLE, FILE, SYMLINK, ContentTreeEntry
+from cluster.helper.corpus import Corpus
+from cluster.helper.council import FolderEnvironmentWorker
+from cluster.helper.ingest import IngestionWorker
 from cluster.network.repositories import parse_repository_address
-from cluster.worker.common import WorkerStep, WorkerWait
-from cluster.worker.content import EXECUTABLE, FILE, SYMLINK, ContentTreeEntry
-from cluster.worker.corpus import Corpus
-from cluster.worker.council import FolderEnvironmentWorker
-from cluster.worker.ingest import IngestionWorker
 from swoosh.outcome import Accepted
 from tests.helpers.agents.worker_world import World, seen
 from tests.helpers.common.gits import Repository, git

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.agents.councils.interfaces import CommitMissing
 from cluster.common.text import get_secret_scanner
-from cluster.worker.git_content import GitContent
+from cluster.helper.git_content import GitContent
 from swoosh.state import TaskRules
 from tests.helpers.agents.workspaces import User
 from tests.helpers.common.secrets import pem

@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from cluster.worker.receive import DirectoryAssetStore, FileRequestLedger, build_receiver_app
-from cluster.worker.receiver import EffectReceiver
+from cluster.helper.receive import DirectoryAssetStore, FileRequestLedger, build_receiver_app
+from cluster.helper.receiver import EffectReceiver
+from tests.helper.effects import DOWN, UP
 from tests.helpers.standins.full_disk import sync_no_directories
-from tests.worker.effects import DOWN, UP
 
 
 @asynccontextmanager
