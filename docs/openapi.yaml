@@ -961,7 +961,6 @@ paths:
         "200":
           description: The page, or a text file to which a page links
           content: {text/markdown: {schema: {type: string}}, text/plain: {schema: {type: string}}}
-        "301": {$ref: "#/components/responses/PageMoved"}
         "401": {$ref: "#/components/responses/Unsigned"}
         "403": {$ref: "#/components/responses/Refused"}
         "404": {$ref: "#/components/responses/Refused"}
@@ -981,7 +980,6 @@ paths:
         "200":
           description: The page, or a text file to which a page links
           content: {text/markdown: {schema: {type: string}}, text/plain: {schema: {type: string}}}
-        "301": {$ref: "#/components/responses/PageMoved"}
         "401": {$ref: "#/components/responses/Unsigned"}
         "403": {$ref: "#/components/responses/Refused"}
         "404": {$ref: "#/components/responses/Refused"}
@@ -1842,10 +1840,6 @@ components:
                   admitted: {type: boolean, description: "If false, the request was not applied and never will be. If true, its outcome is unknown"}
                   status: {const: cold}
                   missing: {type: array, items: {type: string}}
-    PageMoved:
-      description: "The page was part of an earlier manual"
-      headers: {Location: {schema: {type: string}, description: The page or section that has replaced it}}
-      content: {text/plain: {schema: {type: string}}}
     ProbeHolds: {description: "The probe passes", content: {text/plain: {schema: {type: string}}}}
     ProbeFails:
       description: "The probe fails. The body gives the reason in one line"

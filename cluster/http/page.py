@@ -1,6 +1,6 @@
 """Serves the web page at `GET /` with its files, and the manual as text for agents.
 
-`/llms.txt` lists the manual's pages. A page of an earlier manual redirects to the one that has replaced it.
+`/llms.txt` lists the manual's pages.
 
 The web page shows the responses of the other routes and changes nothing. The files in static/ are served as they are.
 """
@@ -16,7 +16,6 @@ from cluster.agents.policy.views import page_files
 from cluster.agents.policy.views.page_files import PAGE_FILE_HEADERS
 from cluster.http import responses
 from cluster.http.authorisation import requires
-from cluster.http.moved_pages import MOVED_PAGES
 from cluster.runtime.paths import exists
 from cluster.security.permissions import Permission
 from swoosh.outcome import Code
@@ -44,9 +43,7 @@ MANUAL_FILES = {
     for path in (manual / "llms.txt", *manual.glob("docs/*"), *manual.glob("docs/reference/*"))
     if path.suffix[1:] in _MANUAL_MEDIA_TYPES
 }
-REDIRECTS = {f"/docs/{old}": "../" * old.count("/") + new for old, new in MOVED_PAGES.items()}
-"""The new addresses are relative, so that they also work below a proxy's path."""
-PAGE_PATHS = frozenset({"/", *STATIC_FILES, *MANUAL_FILES, *REDIRECTS})
+PAGE_PATHS = frozenset({"/", *STATIC_FILES, *MANUAL_FILES})
 
 
 @routes.get("/")
@@ -65,8 +62,6 @@ async def get_index_page(request: web.Request) -> web.Response:
 @requires(Permission.NONE, before_catch_up=True)
 async def get_static_file(request: web.Request) -> web.Response:
     """Respond with a script, style sheet or image of the web page, or with a page of the manual."""
-    if location := REDIRECTS.get(request.path):
-        return responses.build_redirect_response(location)
     data = STATIC_FILES.get(request.path) or MANUAL_FILES.get(request.path)
     if data is None:
         return responses.build_refusal_response(Code.NOT_FOUND, f"nothing is served at {request.path[:200]}")

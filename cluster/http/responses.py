@@ -572,12 +572,6 @@ def build_file_response(data: bytes, media: str, headers: Mapping[str, str]) -> 
     return web.Response(body=data, content_type=media, charset="utf-8", headers=headers)
 
 
-def build_redirect_response(location: str) -> web.Response:
-    """Build the response for a page that has moved for good. Its text helps a client that follows no redirects."""
-    text = f"This page has moved to {location}\n"
-    return web.Response(status=HTTPStatus.MOVED_PERMANENTLY, text=text, headers={"Location": location})
-
-
 def build_encoded_json_response(
     data: bytes | AsyncIterator[bytes], headers: Mapping[str, str] | None = None
 ) -> web.Response:

@@ -7,9 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.http.moved_pages import MOVED_PAGES
 from docs.generate.markdown import anchor
-from tests.docs.pages import DOCS
 from tests.helpers.common.source_tree import ROOT, committed
 
 POINTER = re.compile(r"(?<![\w/.-])docs/[\w./@-]*\w\.\w+(?:#[\w-]+)?")
@@ -40,8 +38,3 @@ def broken(name: str, text: str) -> Iterator[str]:
 def test_every_pointer_to_the_docs_leads_to_a_heading() -> None:
     found = [f"{name}: {each}" for name, text in committed() for each in broken(name, text)]
     assert not found, "\n".join(found)
-
-
-def test_every_redirect_leads_from_a_removed_page_to_an_existing_heading() -> None:
-    assert not [old for old in MOVED_PAGES if (DOCS / old).exists()]
-    assert not [new for new in MOVED_PAGES.values() if leads_nowhere(new, DOCS, DOCS)]

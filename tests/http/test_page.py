@@ -3,7 +3,6 @@
 import base64
 import hashlib
 import re
-from urllib.parse import urljoin
 
 import pytest
 
@@ -58,15 +57,6 @@ async def test_the_files_that_the_author_of_a_client_needs_are_served_as_text(as
     for name in ("openapi.yaml", "reference/signing-vectors.json", "reference/state_hash.py"):
         reply = await ask.get(f"/docs/{name}")
         assert (reply.status, reply.headers["Content-Type"]) == (200, "text/plain; charset=utf-8"), name
-
-
-@pytest.mark.slow
-async def test_a_moved_page_says_where_it_is_now(ask: Caller) -> None:
-    for path, location in page.REDIRECTS.items():
-        reply = await ask.get(path, allow_redirects=False)
-        assert (reply.status, reply.headers["Location"]) == (301, location)
-        assert location in reply.text
-        assert urljoin(f"/below{path}", location) == f"/below/docs/{page.MOVED_PAGES[path.removeprefix('/docs/')]}"
 
 
 async def test_an_unknown_file_gives_404(ask: Caller) -> None:
