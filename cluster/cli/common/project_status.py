@@ -20,7 +20,7 @@ MAX_PROJECTS_SHOWN = 10
 def parse_project_status(answer: Mapping[str, Any]) -> ProjectStatus | None:
     """Extract a project's status from a node's response ``answer``.
 
-    Return None if the response has no status, as with nodes of version 0.8.0 and earlier.
+    Return None for ``@cluster``, which has no status.
     """
     if not answer.get("condition"):
         return None

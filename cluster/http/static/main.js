@@ -93,7 +93,6 @@ async function readSession() {
       return await get("view/session");
     } catch (failure) {
       if (!(failure instanceof Failed)) throw failure;
-      if (!failure.isOutage) return {}; // behind a load balancer, a node of an older release may have answered
       showFailure(failure);
       if (!current && (await showClusterIfReachable())) addEventListener("hashchange", showClusterIfReachable);
       await Promise.race([changed, sleep(RETRY_MS)]);

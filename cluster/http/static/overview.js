@@ -129,7 +129,7 @@ async function readOn() {
 function projectItem(row) {
   const { text, isHeld } = standing(row.phases);
   const cycle = row.phases.Lifecycle === "EXECUTION" && !isHeld && text;
-  const line = row.condition ? [cycle, statusLine(row)].filter(Boolean).join(". ") : text; // 0.8.0 sends no condition
+  const line = [cycle, statusLine(row)].filter(Boolean).join(". ");
   const last = row.seq ? [time(Date.parse(row.hlc_last.split("#")[0]))] : [];
   return element(
     "li",

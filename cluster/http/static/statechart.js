@@ -24,7 +24,6 @@ const REFUSED_SHOWN = 5;
 const LOST_RACE = "task_ready"; // another agent was faster: nothing is wrong
 const WIDE = 500; // pixels
 const UNKNOWN = [400, 404];
-const NO_COUNCIL_TASKS = { tasks: [], total: 0, removed: 0 };
 
 let shownProject = null;
 let present = null; // the newest answer of `readProject`
@@ -62,11 +61,11 @@ export function mount(_, { project, query }) {
 
 async function readProject(project) {
   const here = { project, ...local() };
-  const next = { first_seq: 1, ...(await read("next-steps", here)) }; // nodes of earlier releases remove nothing
+  const next = await read("next-steps", here);
   if (next.seq !== present?.next.seq) forgetNames(); // a new key may have signed
   const [{ projection }, councilTasks, tasks, windows, history, refusals] = await Promise.all([
     read("state", { ...here, projection: "Meta,Lifecycle,Boot,Council,Environment,Pause,Recovery,Policy" }),
-    next.condition ? read("council/tasks", { ...here, limit: TASKS_SHOWN }) : NO_COUNCIL_TASKS, // 0.8.0 has neither
+    read("council/tasks", { ...here, limit: TASKS_SHOWN }),
     read("tasks", { ...here, limit: TASKS_SHOWN, each: EACH_SHOWN }),
     read("windows", here),
     read("wal", { ...here, from: Math.max(next.first_seq, next.seq - HISTORY + 1) }),
