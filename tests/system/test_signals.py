@@ -28,9 +28,9 @@ PROGRAMS: Mapping[str, str] = {
     "receive": "swoosh worker receive --root assets --listen 127.0.0.1:{port}",
     "shim": "swoosh shim --listen 127.0.0.1:{port}",
     "whoosh": "swoosh simulate whoosh --port 0",
-    "kaching": "swoosh-kaching-sim --port 0 .",
-    "agent": "swoosh-agent-sim --whoosh http://127.0.0.1:{port} --listen 127.0.0.1:0",
-    "backbeat": "swoosh-backbeat-sim --url nats://127.0.0.1:{port}",
+    "kaching": "swoosh simulate kaching --port 0 .",
+    "agent": "swoosh simulate agent --whoosh http://127.0.0.1:{port} --listen 127.0.0.1:0",
+    "backbeat": "swoosh simulate backbeat --url nats://127.0.0.1:{port}",
 }
 GREETINGS: Mapping[str, str] = {
     "serve": "serving",

@@ -1,8 +1,7 @@
 """Implements ``swoosh simulate``, which runs small servers in place of outside systems, to try a cluster without those
 systems.
 
-The simulators are the programs in ``cluster/standins``, and the simulators of plugins. Those in ``cluster/standins``
-can also be started as ``swoosh-kaching-sim``, ``swoosh-backbeat-sim`` and ``swoosh-agent-sim``.
+The simulators are the programs in ``cluster/standins``, and the simulators of plugins.
 """
 
 from __future__ import annotations
