@@ -55,7 +55,6 @@ from chaos.slow_parts import background_jobs
 from chaos.slow_parts import scenario as slow_parts
 from chaos.slow_parts.conditions import Condition
 from chaos.soak import scenario as soak
-from chaos.soak.disruptions import DEFAULT_RELEASE
 from chaos.whoosh_traffic import council_scenario as whoosh_councils
 from chaos.whoosh_traffic import scenario as whoosh_traffic
 from cluster.chaos.plan import InvalidChaosPlan
@@ -214,7 +213,7 @@ def _build_parser() -> argparse.ArgumentParser:
     option = add_scenario("soak", _run_soak, "hours of mixed load while everything breaks")
     option("--hours", type=parse_duration, default=2.0)
     option("--minutes", type=parse_duration, help="instead of --hours")
-    option("--release", default=DEFAULT_RELEASE, help="the commit that nodes are downgraded to; default: %(default)s")
+    option("--release", default=LAST_RELEASE, help="the commit that nodes are downgraded to; default: %(default)s")
     option("--calm", action="store_true", help="nothing breaks, so that processes live long: does anything grow?")
     option("--seed", type=int, default=0)
     option("--proxies", action="store_true", help="loopback proxies even where namespaces would do")

@@ -2426,7 +2426,7 @@ components:
       properties:
         node: {type: string}
         now_ms: {type: integer}
-        summary: {type: string, description: "One sentence about the outages and restarts of the period; missing before 0.14.0"}
+        summary: {type: string, description: "One sentence about the outages and restarts of the period"}
         events: {type: array, items: {$ref: "#/components/schemas/ClusterEvent"}}
         lanes:
           type: array

@@ -16,6 +16,7 @@ import msgspec
 from chaos.live import disk
 from chaos.live.nemesis import Nemesis
 from chaos.live.plans import load, names
+from chaos.live.tools import LAST_RELEASE
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.plan import (
     DESTRUCTIVE_FAULTS,
@@ -31,7 +32,6 @@ from swoosh.client import Key
 from swoosh.principal import NODE_ROLES
 
 NODES = 3
-DEFAULT_RELEASE = "77dc4105"
 RELEASE_FOLDER = "older-release"
 """A run unpacks the older release into this folder.
 
@@ -153,7 +153,7 @@ async def _change_versions(nemesis: Nemesis) -> None:
     cluster = nemesis.cluster
     folder = cluster.directory.parent / RELEASE_FOLDER
     if not folder.exists():
-        raise UnsupportedOnMachine(f"the repository has no commit {DEFAULT_RELEASE}")
+        raise UnsupportedOnMachine(f"the repository has no commit {LAST_RELEASE}")
     for version, packages in (("the older release", folder), ("today's version", PACKAGE_ROOT)):
         for number, node in enumerate(sorted(cluster.nodes)):
             cluster.versions[node] = packages

@@ -19,11 +19,10 @@ from chaos.live import usage
 from chaos.live.host import Host
 from chaos.live.nemesis import Nemesis
 from chaos.live.run import run_fault_plan
-from chaos.live.tools import unpack_version
+from chaos.live.tools import LAST_RELEASE, unpack_version
 from chaos.soak import background_clients, own_pauses, report, service_levels
 from chaos.soak.disruptions import (
     CONCURRENT_FAULTS,
-    DEFAULT_RELEASE,
     OPERATOR_TASKS,
     RELEASE_FOLDER,
     choose_concurrent_fault,
@@ -56,7 +55,7 @@ WHY = "Whatever breaks, one after the other or together: no accepted step is los
 
 
 async def run_soak(
-    hours: float, seed: int, directory: Path, *, proxies: bool, calm: bool = False, release: str = DEFAULT_RELEASE
+    hours: float, seed: int, directory: Path, *, proxies: bool, calm: bool = False, release: str = LAST_RELEASE
 ) -> RunVerdict:
     """Run the soak and judge it. A ``calm`` run has no faults. ``release`` is the commit that nodes are downgraded to.
 
@@ -73,7 +72,7 @@ async def run_soak(
     try:
         released = await asyncio.to_thread(unpack_version, release, directory / RELEASE_FOLDER)
     except UnsupportedOnMachine as reason:
-        if release != DEFAULT_RELEASE:
+        if release != LAST_RELEASE:
             raise UnsupportedOnMachine(f"{reason}; fetch it, or name another release") from None
 
     async def drive_with_progress(nemesis: Nemesis, journal: HistoryJournal) -> None:

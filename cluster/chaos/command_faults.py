@@ -118,12 +118,9 @@ class CommandFaultInjector(FaultInjector[ObservedCluster]):
         self._mark_ineffective_if_restarts_mismatch(fault, started, await self._fetch_node_start_times(fault.nodes))
 
     async def _fetch_node_start_times(self, nodes: Sequence[str]) -> dict[str, int]:
-        """Return the time at which each node's process started, in milliseconds.
-
-        Leave out nodes of older releases, which do not report that time.
-        """
+        """Return the time at which each node's process started, in milliseconds."""
         reports = {node: await self.cluster.fetch_status_report(node) for node in nodes}
-        return {node: report["started_ms"] for node, report in reports.items() if "started_ms" in report}
+        return {node: report["started_ms"] for node, report in reports.items()}
 
     def _mark_ineffective_if_restarts_mismatch(
         self, fault: InjectedFault, before: Mapping[str, int], after: Mapping[str, int]

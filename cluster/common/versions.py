@@ -10,8 +10,6 @@ LAST_RELEASE_VERSION = "0.14.0"
 LAST_RELEASE_STATECHART = 12
 """Requests are built for this statechart and for newer ones. Under an older one, they may be refused."""
 
-_VERSION_NOTE_PATTERN = re.compile(r"(^|; )runs \S+, not \S+$")
-
 
 def parse_version(version: str) -> tuple[int, ...]:
     """Return the numbers by which versions are ordered. A source tree that was never installed has none."""
@@ -26,12 +24,9 @@ def find_majority_version(versions: Iterable[str | None]) -> str:
 
 
 def note_other_version(problems: str | None, version: str | None, majority_version: str) -> str | None:
-    """Return a node's ``problems``, and add its version if that is not the majority's.
-
-    This replaces an earlier note, since a node before 0.14.0 compares the others with itself.
-    """
+    """Return a node's ``problems``, and add its version if that is not the majority's."""
     note = f"runs {version}, not {majority_version}" if version and version != majority_version else None
-    return "; ".join(filter(None, (_VERSION_NOTE_PATTERN.sub("", problems or ""), note))) or None
+    return "; ".join(filter(None, (problems, note))) or None
 
 
 def explain_outdated_statechart(statechart: str) -> str | None:

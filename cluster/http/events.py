@@ -1,7 +1,4 @@
-"""Serves `GET /members/events`, which merges the histories of all members that respond. It needs no leader.
-
-The route is below `/members`, because a node of 0.12.0 passes such requests on to an upgraded member.
-"""
+"""Serves `GET /members/events`, which merges the histories of all members that respond. It needs no leader."""
 
 from __future__ import annotations
 
@@ -53,7 +50,7 @@ async def get_events(request: web.Request) -> web.Response:
     hidden = () if is_operator(context.caller) else (EventKind.CREDENTIAL,)
 
     period = (since_ms - PERIOD_MARGIN_MS, until_ms + PERIOD_MARGIN_MS)
-    excerpts, silent = await request.app[MEMBER_REPORTS].ask_all_members(EVENTS_CALL, period, "events")
+    excerpts, silent = await request.app[MEMBER_REPORTS].ask_all_members(EVENTS_CALL, period)
     excerpts[history.node] = history.build_excerpt(*period)
     histories = {member: excerpt.events for member, excerpt in excerpts.items()}
     merged = merge_histories(histories)

@@ -23,7 +23,7 @@ from cluster.http import health, responses
 from cluster.http.authorisation import requires
 from cluster.http.request import METRICS_APP_KEY, NODE_APP_KEY, READ_THROTTLE, get_request_context
 from cluster.network.outbound import UnreachableError
-from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
+from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.node import election_log
 from cluster.node.cleanup import CleanupProgress
 from cluster.node.election_log import Election
@@ -173,22 +173,22 @@ class MemberReportCollector:
             logged = dict(self.faults)
 
     async def ask_all_members[T, ResponseT](
-        self, call: PeerCall[T, ResponseT], question: T, what: str
+        self, call: PeerCall[T, ResponseT], question: T
     ) -> tuple[dict[str, ResponseT], dict[str, str]]:
-        """Ask the other members and joining nodes for ``what``. Return the responses, and why any are missing."""
+        """Ask the other members and joining nodes. Return the responses, and why any are missing."""
         known = {*(peer.id for peer in self._node.raft.list_peer_statuses()), *list_joining_nodes(self._node)}
         peers = sorted(known - {self._node.config.node_id})
-        results = await asyncio.gather(*(self._send_call_to_member(peer, call, question, what) for peer in peers))
+        results = await asyncio.gather(*(self._send_call_to_member(peer, call, question) for peer in peers))
         answers = dict(zip(peers, results, strict=True))
         found = {peer: answer for peer, (received, _) in answers.items() for answer in received}
         return found, {peer: fault for peer, (_, fault) in answers.items() if fault}
 
     async def _request_all_reports(self) -> dict[str, MemberReport]:
-        found, self.faults = await self.ask_all_members(MEMBER_REPORT_CALL, "", "reports")
+        found, self.faults = await self.ask_all_members(MEMBER_REPORT_CALL, "")
         return found | {self._node.config.node_id: self.build_own_report()}
 
     async def _send_call_to_member[T, ResponseT](
-        self, peer: str, call: PeerCall[T, ResponseT], question: T, what: str = "reports"
+        self, peer: str, call: PeerCall[T, ResponseT], question: T
     ) -> tuple[list[ResponseT], str]:
         """Send a call to one member. Return its response in a list, or an empty list and the reason why there is
         none.
@@ -205,8 +205,6 @@ class MemberReportCollector:
             ], ""
         except TimeoutError:
             return [], "does not answer: it is down, frozen or cut off"
-        except IncompatiblePeerError:
-            return [], f"runs an older version without {what}"
         except UnreachableError as error:
             return [], f"cannot be reached: {error}"
 

@@ -53,7 +53,7 @@ BACKUP_START_SECONDS = 600.0
 """A node reads all new files of its snapshot before it sends the first byte of a backup."""
 BODY_SILENCE_SECONDS = 60.0
 _DROPPED_HEADERS = ("x-forwarded-for", "cookie", TARGET_NODE_HEADER.lower())
-"""The sender writes its own headers in place of these. Nodes read no cookies, and older ones refuse large ones."""
+"""The sender writes its own headers in place of these. Nodes read no cookies."""
 
 
 def find_relay_target(request: web.Request) -> str | None:
@@ -110,9 +110,6 @@ async def relay_request(request: web.Request, target: str, wait: float, caller: 
         refusal.force_close()  # so that a balancer can give the next attempt to another node
         return refusal
     async with answer:
-        if answer.status == responses.STATUS[Code.NOT_FOUND] and responses.CLUSTER_HEADER not in answer.headers:
-            reason = f"{target} runs an older release, which is reached only at its own address"
-            return responses.build_refusal_response(Code.NOT_IMPLEMENTED, reason, help="Use that, or upgrade the node.")
         return await _stream_response(request, answer)
 
 

@@ -127,8 +127,7 @@ class PeerHttpClient:
         self._headers |= {BOOTSTRAP_HEADER: bootstrap_hash} if bootstrap_hash else {}
         self._sockets: WeakSet[socket.socket] = WeakSet()
         self._session = self._open_session(create_client_context(credentials, HTTP_ALPN_PROTOCOL), CONNECTIONS_PER_PEER)
-        # An older release chooses the second protocol, and answers 404, where it would otherwise log a refusal.
-        relaying = create_client_context(credentials, RELAY_ALPN_PROTOCOL, HTTP_ALPN_PROTOCOL)
+        relaying = create_client_context(credentials, RELAY_ALPN_PROTOCOL)
         self._relay_session = self._open_session(relaying, RELAY_CONNECTIONS_PER_PEER)
 
     def _open_session(self, context: MemberTlsContext, connections_per_peer: int) -> aiohttp.ClientSession:

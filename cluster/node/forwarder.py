@@ -115,12 +115,9 @@ SUBMIT_CALL = SubmitPeerCall(
     "/peer/submit", Decoder(list[ForwardedItems]), Decoder(list[ForwardedResult]), MESSAGE_BYTES_MAX
 )
 SUBMIT_OR_DEFER_CALL = replace(SUBMIT_CALL, path=f"{SUBMIT_CALL.path}?may_defer")
-"""Only this peer call may be answered with `DeferredForLoad`. A leader up to 0.9.0 treats it as `SUBMIT_CALL`."""
+"""Only this peer call may be answered with `DeferredForLoad`."""
 SUBMIT_IN_TURN_CALL = replace(SUBMIT_CALL, path=f"{SUBMIT_CALL.path}?in_turn")
-"""This peer call forwards one proposal with `Prefer: turn`, whose answer the leader may delay (proposals/turns.py).
-
-A leader that runs the first release treats it as `SUBMIT_CALL`.
-"""
+"""This peer call forwards one proposal with `Prefer: turn`, whose answer the leader may delay (proposals/turns.py)."""
 TALLY_VOTES_CALL = PeerCall[TallyRequest, TallyResult](
     "/peer/votes", Decoder(TallyRequest), Decoder(TallyResult), limits.BODY_BYTES_MAX
 )

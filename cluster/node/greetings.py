@@ -15,7 +15,7 @@ import msgspec
 from msgspec.msgpack import Decoder
 
 from cluster.network.outbound import UnreachableError
-from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
+from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.node.address_book import PeerAddressBook
 from cluster.node.shared_settings import JoiningSettingsComparer, MemberSettingDigests
 from cluster.raft.driver import Raft
@@ -197,8 +197,6 @@ class PeerGreetingExchange:
                 self._raft.timeouts.stretch(ANSWER_SECONDS),
                 GREETING_CALL.send_to_peer(self._peers, peer, own),
             )
-        except IncompatiblePeerError:
-            self._results[peer] = GreetingFailure("runs an older release; upgrade it")
         except (UnreachableError, TimeoutError) as error:
             self._results[peer] = GreetingFailure(f"cannot be reached: {error}")
         else:

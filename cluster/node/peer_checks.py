@@ -6,8 +6,8 @@ firewall can have all its links, and even lead, while nobody can forward to it. 
 forwarded proposals.
 
 Only members with a Raft link are checked, because a member without a link is already known to be unavailable. Any
-response counts as success, including a refusal and the response to a forwarded proposal. So neither overload nor an
-older release that lacks this call makes a member look unreachable. Both the request and the response list the members
+response counts as success, including a refusal and the response to a forwarded proposal. So overload does not make a
+member look unreachable. Both the request and the response list the members
 that their sender cannot reach, since a node that nobody can reach learns of that problem only through its own requests.
 The response also lists its sender's Raft links, from which a node learns that a link between running members is broken.
 It says where those members were seen, so that two nodes with new addresses find each other through a third.
@@ -68,14 +68,14 @@ class PeerCheckResponse(msgspec.Struct, frozen=True):
 
     It lists the members that the responding node cannot reach, and the settings in which the two nodes differ. It also
     says whether that node's disk is nearly full, to whom it has Raft links, where it has seen those members, and how
-    slow it is. Older releases leave those out.
+    slow it is.
     """
 
     unreachable: tuple[str, ...]
     differing: tuple[str, ...]
-    is_disk_low: bool = False
-    linked: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
-    seen: dict[str, SeenAddress] = {}
+    is_disk_low: bool
+    linked: tuple[str, ...]
+    seen: dict[str, SeenAddress]
     delays: UsualDelays | msgspec.UnsetType = msgspec.UNSET
 
 
@@ -187,7 +187,7 @@ class PeerConnectivityChecker:
                 PEER_CHECK_CALL.send_to_peer(self, name, request),
             )
         except IncompatiblePeerError:
-            pass  # the peer runs an older release, but it did respond
+            pass  # the peer has refused, but it did respond
         except (UnreachableError, TimeoutError) as error:
             peer.failures += 1
             peer.failure = str(error)
@@ -197,9 +197,8 @@ class PeerConnectivityChecker:
             self._record_peer_report(name, answer.unreachable, answer.differing)
             peer.is_disk_low = answer.is_disk_low
             peer.delays = answer.delays
-            if answer.linked is not msgspec.UNSET:
-                peer.linked = answer.linked
-                peer.links_asked_at = began
+            peer.linked = answer.linked
+            peer.links_asked_at = began
             for other, address in answer.seen.items():
                 if other != self._me and other not in self._statuses:
                     self._seen.record(other, *address)

@@ -21,8 +21,7 @@ from msgspec.msgpack import Decoder
 from cluster.config import NodeConfig
 from cluster.integrity.store_files import StoreIdentity
 from cluster.network.outbound import UnreachableError
-from cluster.network.peer_calls import IncompatiblePeerError, PeerCall, PeerConnections
-from cluster.raft.install import NEWEST_SNAPSHOT_CALL
+from cluster.network.peer_calls import PeerCall, PeerConnections
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, WakeupSignal, run_with_timeout
 from cluster.storage.bootstrap import Bootstrap
@@ -188,17 +187,10 @@ class WaitingNode:
 
     async def _poll_peer(self, peer: str) -> None:
         try:
-            self.peer_disks[peer] = await run_with_timeout(self.clock, ANSWER_SECONDS, self._ask_about_disk(peer))
+            asking = DESCRIBE_DISK_CALL.send_to_peer(self._peers, peer, None)
+            self.peer_disks[peer] = await run_with_timeout(self.clock, ANSWER_SECONDS, asking)
         except UnreachableError, TimeoutError:
             self.peer_disks.pop(peer, None)
-
-    async def _ask_about_disk(self, peer: str) -> PeerDisk:
-        try:
-            return await DESCRIBE_DISK_CALL.send_to_peer(self._peers, peer, None)
-        except IncompatiblePeerError:
-            # An older release does not know that call. Only a node with a store and no bootstrap answers this one.
-            await NEWEST_SNAPSHOT_CALL.send_to_peer(self._peers, peer, None)
-            return PeerWithStore(None, has_leader=True)
 
     def _find_peers_with_stores(self) -> dict[str, PeerWithStore]:
         return {peer: disk for peer, disk in sorted(self.peer_disks.items()) if isinstance(disk, PeerWithStore)}

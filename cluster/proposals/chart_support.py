@@ -39,8 +39,7 @@ def encode_supported_charts(chart: Chart) -> str:
 
     The newest come first, and as many are listed as fit.
 
-    The text goes into the existing field `PeerHello.reducer_version`, which the first release fills with "1". A new
-    field is not possible, because that release refuses a `PeerHello` with fields that it does not know.
+    The text goes into the field `PeerHello.reducer_version`.
     """
     return " ".join(
         _shorten_hash(each.hash) for each in chart.list_all_charts()[: NAME_CHARS_MAX // (_SHORT_HASH_DIGITS + 1)]
@@ -50,7 +49,7 @@ def encode_supported_charts(chart: Chart) -> str:
 def member_supports_chart(hello: PeerHello, chart_hash: str) -> bool:
     """Return whether the build of the member that sent ``hello`` has the statechart with ``chart_hash``.
 
-    A node of the first release has only one statechart, and names it in `PeerHello.chart_hash`.
+    The list has room for only the newest ones. `PeerHello.chart_hash` adds that of an old store.
     """
     return hello.chart_hash == chart_hash or _shorten_hash(chart_hash) in hello.reducer_version.split()
 

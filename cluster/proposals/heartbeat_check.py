@@ -17,7 +17,7 @@ from swoosh.state import ProjectRegions
 NO_LEASE_REASON = "this key has no lease to renew; propose RUNNER_REPORTED or AGENTS_PRESENT with `heartbeats`"
 
 
-def find_missing_lease_refusal(view: Machine | StateOverlay, lease_id: LeaseId, until_ms: int) -> Refused | None:
+def _find_missing_lease_refusal(view: Machine | StateOverlay, lease_id: LeaseId, until_ms: int) -> Refused | None:
     """Return a refusal unless a heartbeat can keep this lease until ``until_ms``."""
     outline = view.read_outline(lease_id.project)
     regions = outline.regions if outline else None
@@ -30,7 +30,7 @@ def refuse_heartbeat_without_lease(trial: StateOverlay, outcomes: Sequence[ItemO
     """Return the ``outcomes`` of the one item in ``trial``, or a refusal if that item renews no lease."""
     for fact in trial.known:
         if fact.kind == HEARTBEAT_KIND and (
-            refusal := find_missing_lease_refusal(trial, LeaseId.parse(fact.subject), fact.expires_at)
+            refusal := _find_missing_lease_refusal(trial, LeaseId.parse(fact.subject), fact.expires_at)
         ):
             return (refusal,)
     return tuple(outcomes)

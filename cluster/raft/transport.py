@@ -483,8 +483,6 @@ class PeerConnection(asyncio.Protocol):
         if self.stage is HandshakeStage.WELCOME or message["type"] == "welcome":
             self._handle_welcome(message)
             return False
-        if message["type"] == "ping":  # earlier versions send it
-            return False
         self._owner.call_receiver_or_exit(self._owner.receiver.on_message, self.peer, message)
         return True
 

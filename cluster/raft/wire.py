@@ -189,10 +189,8 @@ MESSAGE_LAYOUTS: Mapping[str, MessageLayout] = {
     # A member's cluster hash at an applied index, for the leader. It needs no term: a committed index has only one
     # history.
     "checkpoint": {"index": COUNTER_FIELD, "hash": HASH_FIELD},
-    # Both end in the transport: the first says that the receiver's hello was accepted. Only earlier versions send the
-    # second, to keep a link alive.
+    # It ends in the transport, and says that the receiver's hello was accepted.
     "welcome": {},
-    "ping": {},
 }
 
 

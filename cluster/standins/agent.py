@@ -414,8 +414,7 @@ def _add_agent_routes(app: web.Application, base: str, agent: SimulatedChorusAge
         return web.json_response({"status": "ok", "agent_id": agent.id})
 
     app.router.add_post(f"{base}/api/v1/opportunities/council", post_opportunity)
-    for path in ("/api/health", "/health"):  # CHORUS's own route, and the one that nodes up to 0.9.0 check
-        app.router.add_get(base + path, get_health)
+    app.router.add_get(f"{base}/api/health", get_health)
 
 
 def map_url_paths_to_agent_ids(agent_id: str, count: int) -> dict[str, str]:

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from cluster.common.versions import find_majority_version, note_other_version
 from cluster.http import members
 from cluster.http.members import MemberReport, MemberReportCollector
 from cluster.network.outbound import UnreachableError
@@ -106,3 +107,9 @@ def test_the_summary_says_what_follows(node: UnreplicatedNode) -> None:
     assert "until a majority is connected; n2 and n3 cannot be reached" in members.format_cluster_summary(
         node, "no_leader", 0
     )  # type: ignore[arg-type]
+
+
+def test_a_version_is_compared_with_the_majority() -> None:
+    majority = find_majority_version(["0.14.0", "0.15.0", "0.15.0", None])
+    assert note_other_version("suspended", "0.14.0", majority) == "suspended; runs 0.14.0, not 0.15.0"
+    assert note_other_version(None, "0.15.0", majority) is None

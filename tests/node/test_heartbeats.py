@@ -3,7 +3,6 @@
 import pytest
 
 from chaos.workload.solo import Solo, the_chart
-from cluster.proposals.admission import AdmissionChecker
 from cluster.runtime.clock import ManualClock
 from swoosh.entry import FactItem
 from swoosh.outcome import Code, FactAccepted
@@ -45,11 +44,8 @@ def test_a_heartbeat_does_not_revive_a_lease(present):
     assert send(present).code is Code.FACT_REFUSED
 
 
-def test_only_under_an_older_leader_does_the_receiving_node_look_for_the_lease(present):
+def test_only_the_leader_looks_for_the_lease(present):
     assert isinstance(admit(present, "pool/unknown"), FactItem)
-    present.admission = AdmissionChecker(present.machine, insecure=False, has_older_leader=lambda: True)
-    assert admit(present, "pool/unknown").code is Code.FACT_REFUSED
-    assert isinstance(admit(present), FactItem)
 
 
 def test_a_closed_project_takes_no_heartbeat():

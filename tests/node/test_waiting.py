@@ -34,7 +34,6 @@ from tests.helpers.node.terminal import swoosh
 from tests.http.conftest import described
 
 CHART = config.packaged_chart()
-OLDER_RELEASE = object()
 
 
 class Machine:
@@ -59,8 +58,6 @@ class Machine:
         self.polls += 1
         if peer not in self.peers:
             raise UnreachableError("connection refused")
-        if self.peers[peer] is OLDER_RELEASE:
-            return (404, b"") if path == waiting.DESCRIBE_DISK_CALL.path else (200, msgspec.msgpack.encode(None))
         return 200, msgspec.msgpack.encode(self.peers[peer])
 
     def sign(self, step, key="admin", stores=None, **piece):
@@ -237,7 +234,7 @@ async def test_an_order_is_refused_while_a_member_has_other_data(machine):
 @pytest.mark.parametrize("bootstrap", [Bootstrap("swoosh-a", {"node-1": "1" * 32}), None])
 async def test_the_node_joins_the_cluster_that_has_a_leader_without_a_vote(machine, bootstrap):
     machine.peers["node-2"] = PeerWithStore(Bootstrap("swoosh-a", {"node-1": "f" * 32}), has_leader=False)
-    machine.peers["node-3"] = PeerWithStore(bootstrap, has_leader=True) if bootstrap else OLDER_RELEASE
+    machine.peers["node-3"] = PeerWithStore(bootstrap, has_leader=True)
     await machine.node.run()
     assert machine.open_store() == (True, bootstrap)
 

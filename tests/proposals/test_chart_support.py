@@ -83,8 +83,8 @@ def test_a_chart_that_lacks_a_phase_is_not_activated() -> None:
 
 
 def test_what_a_hello_says_about_a_build() -> None:
-    """A node of the first release has one chart, in `chart_hash`, and the reducer version 1."""
-    for version, has_next in (("1", False), (encode_supported_charts(next_build()), True)):
+    """`chart_hash` counts too, since the list has no room for old statecharts."""
+    for version, has_next in (("0" * 12, False), (encode_supported_charts(next_build()), True)):
         said = hello("n0", chart_hash=the_chart().hash, reducer_version=version)
         assert member_supports_chart(said, the_chart().hash)
         assert member_supports_chart(said, next_chart().hash) is has_next

@@ -28,7 +28,6 @@ SENTENCES: list[RaftMessage] = [
     {"type": "clock_ok", "at": 5_000_000, "wall_us": 1_760_000_000_000_000},
     {"type": "checkpoint", "index": 1_000, "hash": "sha256-" + "5c" * 32},
     {"type": "welcome"},
-    {"type": "ping"},
 ]
 PICKLE = b"cos\nsystem\n(S'true'\ntR."
 FORBIDDEN: dict[str, RaftMessage] = {

@@ -160,9 +160,7 @@ async def test_messages_arrive_once_in_order_both_ways(arrive: Arrive) -> None:
 
 async def test_each_read_that_delivers_is_followed_by_one_note(arrive: Arrive, papers: Papers) -> None:
     n1, member = await greeted(arrive, papers)
-    member.say(
-        wire.encode_message_frame(ri(1)), wire.encode_message_frame({"type": "ping"}), wire.encode_message_frame(ri(2))
-    )
+    member.say(wire.encode_message_frame(ri(1)), wire.encode_message_frame(ri(2)))
     await n1.notes.until_seen("read")
     assert n1.notes.seen[1:] == [("message", "n2", ri(1)), ("message", "n2", ri(2)), ("read",)]
     await member.leave()
@@ -463,7 +461,7 @@ async def test_a_silent_link_ends_and_messages_keep_it_open(arrive: Arrive, pape
     n1, member = await greeted(arrive, papers, clock=clock)
     for number in range(8):
         clock.advance(transport.IDLE_CHECK_SECONDS)
-        member.say(wire.encode_message_frame({"type": "ping"}), wire.encode_message_frame(ri(number)))
+        member.say(wire.encode_message_frame(ri(number)))
         await n1.notes.until_seen("message", "n2", ri(number))
     assert n1.transport.get_link_statuses()["n2"] == (True, 4.0)
     clock.advance(transport.LINK_IDLE_TIMEOUT_SECONDS)

@@ -115,7 +115,7 @@ def test_check_survives_any_entries(entries: list[tuple[object, object, object]]
 @example(b"\xdd\x00\x10\x00\x00" * 400)
 @example(b"\x81\x01\x02")
 @example(b"\xd6\xff\x00\x00\x00\x00")
-@example(document({"type": "ping"}) + b"\x00")
+@example(document({"type": "welcome"}) + b"\x00")
 @example(b"\x82\xa4type\xa4ping\xa4type\xa4ping")
 @example(b"\x81\xa4type\xa2\xff\xff")
 def test_decode_survives_any_bytes(noise: bytes) -> None:

@@ -153,7 +153,7 @@ async def test_an_agent_registers_and_reports_its_status_regularly(there: Whoosh
         }
         await until(lambda: there.count("/api/v1/agents/agent/status") >= 3)
         assert there.count("/api/v1/agents/register") == 1
-        async with made.session.get(f"{agent.endpoint}/health") as reply:
+        async with made.session.get(f"{agent.endpoint}/api/health") as reply:
             assert (reply.status, await reply.json()) == (200, {"status": "ok", "agent_id": "agent"})
 
 

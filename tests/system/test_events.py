@@ -1,19 +1,12 @@
-"""`swoosh events` on real nodes: beside an older release, without a leader, and after damage."""
+"""`swoosh events` on real nodes: after an outage, without a leader, and after damage."""
 
 import json
 import re
 import tarfile
 import time
 
-import pytest
-
-from chaos.live.tools import unpack_version
-from cluster.chaos.programs import UnsupportedOnMachine
 from cluster.events.file import EVENTS_FILE_NAME
 from cluster.runtime.exits import ExitCode
-
-RELEASE_WITHOUT_EVENTS = "4b80381d"
-RELEASE_WITHOUT_SUMMARY = "5f940263"
 
 
 async def test_events_need_no_leader_and_survive_a_damaged_file(cluster, tmp_path):
@@ -42,34 +35,7 @@ async def test_events_need_no_leader_and_survive_a_damaged_file(cluster, tmp_pat
     assert "handover" in [each["code"] for each in events]
 
 
-async def test_the_address_of_an_older_node_is_enough(found, tmp_path):
-    try:
-        old = unpack_version(RELEASE_WITHOUT_EVENTS, tmp_path / "old")
-    except UnsupportedOnMachine as reason:
-        pytest.skip(str(reason))
-    cluster = found(version=old)
-    cluster.versions = {"node-1": old}
-    cluster.start()
-    await cluster.wait_until_ready()
-    done = cluster.run_cluster_command("events", via=["node-1"])
-    assert "node-2  started" in done.stdout
-    assert "node-3  started" in done.stdout
-    assert "The history of node-1 is missing: it runs an older version without events." in done.stderr
-    for node in cluster.nodes:
-        async with cluster.open_client(via=[node]) as client:
-            members = await client.get("/members")
-        assert "unknown" not in [each["role"] for each in members["members"]]
-        assert members["elections"][0]["at_ms"] is not None
-
-
-async def test_an_outage_is_summarized_alike_by_each_node_and_beside_an_older_one(found, tmp_path):
-    try:
-        old = unpack_version(RELEASE_WITHOUT_SUMMARY, tmp_path / "old")
-    except UnsupportedOnMachine as reason:
-        pytest.skip(str(reason))
-    cluster = found(version=old)
-    cluster.versions = {"node-1": old}
-    cluster.start()
+async def test_an_outage_is_summarized_alike_by_each_node(cluster):
     await cluster.wait_until_ready()
     files = [next(cluster.get_node_directory(node).rglob(EVENTS_FILE_NAME)) for node in cluster.nodes]
     await cluster.wait_for(

@@ -8,9 +8,8 @@ import aiohttp
 import pytest
 
 from chaos.live.outside import Haproxy
-from chaos.live.tools import unpack_version
 from cluster import config
-from cluster.chaos.programs import UnsupportedOnMachine, find_free_port
+from cluster.chaos.programs import find_free_port
 from tests.helpers.needs import needs
 from tests.helpers.node.sealed import seal_for
 
@@ -19,7 +18,6 @@ pytestmark = [needs("haproxy"), pytest.mark.extended]
 TOKEN = "k" * 32
 KEPT = f"ci admin {TOKEN}\n"
 REVOKED = f"former admin {'r' * 32}\n"
-WITHOUT_CHECKS = "7f8546bf"
 NUMBERS = count()
 
 
@@ -119,24 +117,3 @@ async def test_a_moved_leader_hands_over_and_a_forgotten_token_is_named(found, s
         (await cluster.fetch_all_status_reports()).reports
     )
     await ready_nodes(cluster, set(cluster.nodes))
-
-
-@pytest.mark.parametrize("old", ["node-2", "node-3"])
-async def test_with_a_node_of_a_release_without_checks(found, start, tmp_path, old):
-    try:
-        release = unpack_version(WITHOUT_CHECKS, tmp_path / "old")
-    except UnsupportedOnMachine as reason:
-        pytest.skip(str(reason))
-    cluster = with_tokens(found(version=release))
-    cluster.versions[old] = release
-    await moved_cluster(cluster)
-    balancer = start(Haproxy.of_nodes(tmp_path, cluster.endpoints))
-    assert "settings_differ" not in await cluster.fetch_status_report(old)
-    assert "node-2" not in (await cluster.fetch_status_report("node-1"))["reason"]
-    term = await lead(cluster, "node-3")
-    if old == "node-3":  # it does not hand over, so the load balancer must send everything to it
-        await ready_nodes(cluster, {"node-3"})
-    else:
-        await handed_over(cluster, term)
-    await writes_work(cluster, balancer)
-    assert (await asyncio.to_thread(cluster.run_cluster_command, "status", key="")).returncode == 0

@@ -1,6 +1,5 @@
 """`swoosh member change` on real nodes. tests/simulation/test_members.py has the faults."""
 
-import asyncio
 import json
 import shutil
 import socket
@@ -10,18 +9,14 @@ import pytest
 
 from chaos import member_changes
 from chaos.live import LiveCluster, swoosh
-from chaos.live.tools import unpack_version
 from cluster import config
-from cluster.chaos.programs import UnsupportedOnMachine, find_free_base_port
+from cluster.chaos.programs import find_free_base_port
 from cluster.config.editing import set_toml_keys
-from cluster.runtime.children import PACKAGE_ROOT
 from cluster.security import certificates, secret_files
 from cluster.security.tls import PeerName
 from tests.helpers.common.caller_tls import Authority
 from tests.helpers.needs import needs
 from tests.system.conftest import create
-
-RELEASE_0_7_0 = "7f8546bf"
 
 
 def change(cluster, *words, exits):
@@ -125,37 +120,6 @@ async def test_a_changed_cluster_restarts_replaces_a_store_and_is_restored(found
     await member_changes.change_members(restored, {"c": f"http://{free_address()}"})
     assert "a snapshot is installed" in restored.get_log_path("c").read_text()
     assert list(json.loads(restored.run_cluster_command("member", "list", "-o", "json", key="").stdout)) == ["c"]
-
-
-@pytest.mark.extended
-async def test_a_change_is_refused_while_a_member_runs_an_older_release(found, tmp_path):
-    try:
-        old = unpack_version(RELEASE_0_7_0, tmp_path / "old")
-    except UnsupportedOnMachine as reason:
-        pytest.skip(str(reason))
-    cluster = found(version=old)
-
-    async def restart(version):
-        assert await asyncio.to_thread(cluster.stop, "node-3") == 0
-        cluster.versions["node-3"] = version
-        cluster.start("node-3")
-
-    async def is_linked():
-        reports = [await cluster.fetch_status_report(node) for node in ("node-1", "node-2")]
-        return all(peer["reachable"] for report in reports for peer in report["consensus"]["peers"])
-
-    cluster.versions["node-3"] = old
-    await started(cluster)
-    assert "Upgrade every node" in change(cluster, "node-1", exits=1)
-    await restart(PACKAGE_ROOT)
-    await cluster.wait_until_ready()
-    assert cluster.run_cluster_command("upgrade", "activate").returncode == 0
-    await restart(old)
-    await cluster.wait_for("the older release to connect", is_linked)
-    assert "node-3 runs an older release" in change(cluster, "node-1", exits=1)
-    await restart(PACKAGE_ROOT)
-    await cluster.wait_until_ready()
-    assert "The members are node-1." in change(cluster, "node-1", exits=0)
 
 
 def edit_http(cluster, node, **keys):

@@ -13,14 +13,10 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from chaos.live.connection_balancer import ConnectionBalancer
-from chaos.live.outside import Haproxy
-from chaos.live.tools import unpack_version
-from cluster.chaos.programs import UnsupportedOnMachine, find_free_base_port, find_free_port
-from tests.helpers.needs import needs
+from cluster.chaos.programs import find_free_base_port, find_free_port
 from tests.system.conftest import create
 
 pytestmark = pytest.mark.timeout(400)
-WITHOUT_RELAY = "bd511b5f"
 
 
 def commands_at(cluster, url):
@@ -146,25 +142,3 @@ async def test_nodes_are_reached_without_a_leader(found):
         await cluster.wait_for(node, lambda node=node: '"serving"' in cluster.get_log_path(node).read_text())
     health = await commands_at(cluster, cluster.nodes["node-1"])("health", code=2)
     assert (sorted(health["nodes"]), sorted(health["silent"])) == (["node-1", "node-2"], ["node-3", "node-4", "node-5"])
-
-
-@pytest.mark.extended
-@needs("haproxy")
-@pytest.mark.parametrize("old", [("node-1", "node-3"), ("node-2",)])
-async def test_an_upgrade_from_a_release_that_passes_nothing_on(old, found, start, tmp_path):
-    try:
-        release = unpack_version(WITHOUT_RELAY, tmp_path / "old")
-    except UnsupportedOnMachine as reason:
-        pytest.skip(str(reason))
-    cluster = found(version=release)
-    cluster.versions |= dict.fromkeys(old, release)
-    cluster.start()
-
-    async def is_healthy():
-        return (await cluster.fetch_all_status_reports()).overall_health.name == "HEALTHY"
-
-    await cluster.wait_for("all links", is_healthy)
-    for url in cluster.endpoints:
-        assert (await commands_at(cluster, url)("health"))["verdict"] == "healthy"
-    haproxy = start(Haproxy.of_nodes(tmp_path, cluster.endpoints))
-    assert not (await commands_at(cluster, haproxy.url)("upgrade", "check"))["obstacles"]

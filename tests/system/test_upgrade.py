@@ -9,11 +9,9 @@ import asyncio
 import json
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 from typing import Any
 
-import msgspec
 import pytest
 
 from chaos.live import LiveCluster, swoosh
@@ -23,9 +21,7 @@ from chaos.workload.solo import CHART, next_chart, next_text
 from cluster.chaos.plan import Plan
 from cluster.chaos.programs import UnsupportedOnMachine
 from cluster.chaos.result import list_unanswered_calls
-from swoosh import canonical
 from swoosh.client import Accepted, Outcome, Refused
-from swoosh.genesis import Genesis
 from tests.system.conftest import Found
 
 CLIENTS = 4
@@ -127,18 +123,3 @@ async def test_nodes_get_another_statechart_one_by_one(found: Found, old: Path, 
     assert [await asyncio.to_thread(cluster.stop, node) for node in cluster.nodes] == [0, 0, 0]
     verified = swoosh("verify", cluster.get_node_directory(second), "--replay", version=new)
     assert verified.returncode == 0, verified.stdout + verified.stderr
-
-
-@pytest.mark.extended
-def test_the_manual_names_the_members_of_a_genesis_that_the_last_release_cannot_read(old: Path, found: Found) -> None:
-    plain = json.loads((found(nodes=1).directory / "genesis.json").read_text())
-    origin = {"genesis": plain, "index": 1, "term": 1, "cluster_hash": plain["chart_hash"]}
-    later = {"origin": origin, "routes": "legacy"}
-    assert later.keys() == {each.name for each in msgspec.structs.fields(Genesis) if not each.required}
-    read = "import sys; from swoosh.genesis import decode; decode(sys.stdin.buffer.read())"
-    page = (CHART.parent / "docs" / "reference" / "stored-formats.md").read_text()
-    for name in ("", *later):
-        document = canonical.encode({**plain, **({name: later[name]} if name else {})})
-        done = subprocess.run([sys.executable, "-c", read], cwd=old, input=document, capture_output=True, check=False)
-        assert (done.returncode != 0) is (name in later), done.stderr.decode()
-        assert f"`{name}`" in page or not name

@@ -15,8 +15,7 @@ from swoosh.outcome import Code
 class MemberTransport:
     """Names ``node`` in each request, and lets no other node's data pass for its own.
 
-    A node of an older release ignores the name, and answers by itself. That becomes the refusal NOT_IMPLEMENTED, which
-    is also the response if ``node`` itself is too old to be reached through another.
+    If a proxy drops the name, another node answers by itself. That becomes the refusal NOT_IMPLEMENTED.
     """
 
     def __init__(self, inner: Transport, node: str) -> None:
@@ -32,7 +31,7 @@ class MemberTransport:
         if responder == self._node or reply.status >= HTTPStatus.BAD_REQUEST:
             return reply
         reason = (
-            f"{responder} has answered in place of {self._node}: it runs an older release, or a proxy drops the header "
+            f"{responder} has answered in place of {self._node}: perhaps a proxy drops the header "
             f"{TARGET_NODE_HEADER}. Give the node's own address with --endpoint"
         )
         refusal = {"success": False, "code": Code.NOT_IMPLEMENTED, "error": reason, "reasons": [reason]}

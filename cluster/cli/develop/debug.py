@@ -143,7 +143,7 @@ async def _fetch_node_diagnostics(connection: CommandConnection) -> dict[str, by
     targets: list[tuple[str | None, str]] = []
     for url in connection.endpoints:
         targets += [(node, url) for node in survey.endpoints if survey.endpoints[node] == url] or [(None, url)]
-    for node, reason in (survey.silent | survey.unasked).items():
+    for node, reason in survey.silent.items():
         if node not in connection.endpoints:
             found[f"nodes/{node}/health"] = f"no answer: {reason}".encode()
             print_message(f"{node} is unavailable: {reason}")

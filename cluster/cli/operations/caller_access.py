@@ -37,7 +37,7 @@ async def find_problems_behind_balancer(
     problems = {}
     for node in new:
         if node not in found.reports:
-            problems[node] = (found.silent | found.unasked).get(node, "it does not answer through the other nodes")
+            problems[node] = found.silent.get(node, "it does not answer through the other nodes")
         elif has_tls and not found.reports[node].get("caller_certificate_until"):
             problems[node] = "unlike the present members, it has no certificate for callers"
     return problems

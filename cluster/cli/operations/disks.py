@@ -20,7 +20,7 @@ MAX_FORECAST_YEARS = 10
 def print_disk_table(reports: Mapping[str, Mapping[str, Any]]) -> None:
     """Print the table of disk usage from the nodes' responses to ``GET /health``.
 
-    Leave out nodes of earlier releases, which do not report their disk usage.
+    Leave out nodes that wait with an empty disk, which do not report their disk usage.
     """
     if rows := [_build_disk_row(node, report["disk"]) for node, report in sorted(reports.items()) if "disk" in report]:
         click.echo()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import groupby
 from typing import Any
 
 import click
@@ -61,8 +60,7 @@ def events(connection: CommandConnection, since: ParsedTime | None, until: Parse
     if connection.is_json_output:
         print_json(found)
         return
-    if summary := found.get("summary"):  # a node of release 0.13.0 has none
-        click.echo(f"{to_plain_text(summary).plain}.")
+    click.echo(f"{to_plain_text(found['summary']).plain}.")
     for line in _format_events(found["events"]):
         click.echo(to_plain_text(line).plain)
     if not found["events"]:
@@ -72,33 +70,23 @@ def events(connection: CommandConnection, since: ParsedTime | None, until: Parse
 
 
 async def _fetch_events(connection: CommandConnection, period: dict[str, str]) -> EventsResponse:
-    """Ask the node that reaches the most members, and among those one that writes a summary.
-
-    A node of a release before 0.13.0, or with an empty disk, has no events.
-    """
+    """Ask the node that reaches the most members. A node with an empty disk has no events."""
     survey = await fetch_health_of_members(replace(connection, timeout=min(connection.timeout, SURVEY_SECONDS)))
     reached = {
         node: sum(peer["reachable"] for peer in report["consensus"]["peers"])
         for node, report in survey.reports.items()
-        if "problems" in report
+        if "empty_disk" not in report
     }
-    errors = dict.fromkeys(survey.reports, "it runs a release before 0.13.0, or has an empty disk") | survey.silent
-    for _, nodes in groupby(sorted(reached, key=reached.__getitem__, reverse=True), key=reached.__getitem__):
-        without_summary: list[EventsResponse] = []
-        for node in nodes:
-            found = await get_once_or_error(
-                survey.endpoints[node], connection.timeout, "/members/events", connection.token, node, **period
-            )
-            if isinstance(found, Rejected):
-                raise found
-            if not isinstance(found, dict):
-                errors[node] = str(found)
-            elif "summary" in found:
-                return found
-            else:
-                without_summary.append(found)
-        if without_summary:
-            return without_summary[0]
+    errors = dict.fromkeys(survey.reports, "it has an empty disk") | survey.silent
+    for node in sorted(reached, key=reached.__getitem__, reverse=True):
+        found = await get_once_or_error(
+            survey.endpoints[node], connection.timeout, "/members/events", connection.token, node, **period
+        )
+        if isinstance(found, dict):
+            return found
+        if isinstance(found, Rejected):
+            raise found
+        errors[node] = str(found)
     exit_with_error("no node has returned events: " + "; ".join(f"{node}: {why}" for node, why in errors.items()))
 
 

@@ -21,7 +21,7 @@ from cluster.cli.common.formatting import shorten_hash
 from cluster.cli.common.member_transport import direct_to_node
 from cluster.cli.common.queries import PROJECTS_PER_PAGE
 from cluster.cli.operations.reminders import iter_backup_failure, iter_limit_warnings
-from cluster.common.versions import explain_missed_activation, find_majority_version, note_other_version
+from cluster.common.versions import explain_missed_activation
 from cluster.node.verdict import WorkVerdict
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, ClientError, Policy, Rejected, dns
@@ -31,13 +31,12 @@ from swoosh.client.proxies import find_cluster_proxy
 from swoosh.client.tokens import (
     ReadCredential,
 )
-from swoosh.outcome import Code
 from swoosh.proposal import DEFAULT_PROJECT
 
 RELAY_TIMEOUT_SECONDS, RELAY_ATTEMPTS = 4.0, 10
 """A request for a member is repeated on new connections while it fails at once.
 
-A balancer then chooses other nodes, and at last the member itself, which is the only way to one of an older release.
+A balancer then chooses other nodes, and at last the member itself.
 """
 _OPEN_READ_WARNINGS = (
     (
@@ -102,8 +101,7 @@ class ClusterHealthSurvey:
 
     ``reports`` has the reports of the nodes that responded. ``endpoints`` says through which endpoint. ``silent`` has
     the error of each endpoint that did not respond or leads to another cluster, and of each member that could not be
-    reached through another. ``unasked`` says why members of an older release were not. ``removed`` lists the former
-    members that responded, whose reports do not count.
+    reached through another. ``removed`` lists the former members that responded, whose reports do not count.
 
     Only ``swoosh status`` fills the following. ``members`` holds the rows of `GET /members`, and ``refusal`` says
     why no node returned those rows. ``projects`` holds the first page of `GET /projects`.
@@ -117,7 +115,6 @@ class ClusterHealthSurvey:
     projects: HealthReport = field(default_factory=dict)
     has_other_cluster_responded: bool = False
     endpoints: dict[str, str] = field(default_factory=dict)
-    unasked: dict[str, str] = field(default_factory=dict)
 
     def exclude_removed_members(self) -> ClusterHealthSurvey:
         """Return a copy without the reports of former members, which no longer get updates from the cluster."""
@@ -201,7 +198,6 @@ class ClusterHealthSurvey:
         They cover membership changes, settings that differ between nodes, and an outdated statechart. They also cover
         data that seems to need a token, but that anybody can read.
         """
-        yield from self.unasked.values()
         yield from self.describe_bootstrap_differences()
         yield from self.describe_member_changes()
         yield from self.describe_setting_differences()
@@ -223,7 +219,7 @@ class ClusterHealthSurvey:
         Return False unless all nodes have responded.
         """
         newest = [each.get("charts", [None])[0] not in (None, each.get("chart_hash")) for each in self.reports.values()]
-        return bool(newest) and all(newest) and not (self.silent or self.unasked)
+        return bool(newest) and all(newest) and not self.silent
 
     def list_active_statecharts(self) -> list[str]:
         """List the versions of the nodes' active statecharts. Leave out those that this release lacks."""
@@ -437,7 +433,7 @@ async def add_remaining_members(
     )
     reports = dict(sorted((found.reports | more.reports).items()))
     endpoints = dict.fromkeys(reports, endpoint) | found.endpoints
-    return replace(found, reports=reports, silent=found.silent | more.silent, unasked=more.unasked, endpoints=endpoints)
+    return replace(found, reports=reports, silent=found.silent | more.silent, endpoints=endpoints)
 
 
 async def fetch_health_through_endpoint(
@@ -461,17 +457,14 @@ async def fetch_health_through_endpoint(
 
     reports = {}
     silent = {}
-    unasked = {}
     for node, answer in zip(nodes, await asyncio.gather(*map(ask, nodes)), strict=True):
-        if isinstance(answer, Rejected) and answer.code == Code.NOT_IMPLEMENTED:
-            unasked[node] = f"{node} was not asked: {'; '.join(answer.reasons)}."
-        elif isinstance(answer, ClientError):
+        if isinstance(answer, ClientError):
             silent[node] = str(answer)
         elif answer["cluster_id"] != cluster_id:
             silent[node] = describe_other_cluster(answer["cluster_id"], cluster_id)
         elif not answer.get("removed"):
             reports[node] = answer
-    return ClusterHealthSurvey(reports, silent, endpoints=dict.fromkeys(reports, endpoint), unasked=unasked)
+    return ClusterHealthSurvey(reports, silent, endpoints=dict.fromkeys(reports, endpoint))
 
 
 def build_survey_if_nodes_stopped(connection: CommandConnection) -> ClusterHealthSurvey | None:
@@ -543,14 +536,13 @@ def merge_member_reports(found: Mapping[str, Mapping[str, HealthReport]]) -> dic
     ``found`` maps each responding node to its rows by member.
 
     Use the response that knows the most members. In each member's row, note which nodes cannot reach that member,
-    and why the first of them cannot. Also note a version that is not the majority's.
+    and why the first of them cannot.
     """
     widest = max(found.values(), key=lambda rows: sum(row["role"] != "unknown" for row in rows.values()), default={})
-    version = find_majority_version(row.get("version") for row in widest.values())
 
     def trouble(member: str, row: HealthReport) -> str | None:
         away = [node for node, rows in sorted(found.items()) if rows.get(member, row)["role"] == "unknown"]
-        problems = note_other_version(row.get("trouble"), row.get("version"), version)
+        problems = row.get("trouble")
         if problems or not away:
             return problems
         why = found[away[0]].get(member, row).get("trouble") or "no reason given"

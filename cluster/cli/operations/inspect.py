@@ -198,7 +198,6 @@ def health(connection: CommandConnection, project: str) -> None:
             print_message(f"{node}: {report['reason']}")
     for remark in (
         *found.describe_work_refusal(),
-        *found.unasked.values(),
         *found.describe_member_changes(),
         *found.describe_setting_differences(),
         *iter_backup_failure(found.reports.values()),

@@ -135,8 +135,8 @@ async def _exit_if_settings_differ(
     while not (comparisons := _list_setting_comparisons(survey, node)) and SETTINGS not in allowed:
         if clock.monotonic() >= deadline:
             exit_with_error(
-                f"no member has compared its settings with those of {node} yet. Try again in a moment. If {node} runs "
-                f"an older release, upgrade it or add --allow-difference {SETTINGS}"
+                f"no member has compared its settings with those of {node} yet. Try again in a moment, "
+                f"or add --allow-difference {SETTINGS}"
             )
         await clock.sleep(LOOK_SECONDS)
         survey = await fetch_health_of_members(connection)
@@ -150,13 +150,8 @@ async def _exit_if_settings_differ(
 
 def _list_setting_comparisons(survey: ClusterHealthSurvey, node: str) -> list[list[str]]:
     """Return the differing settings for each member that has compared its settings with those of ``node``."""
-    comparisons = []
-    for report in (report for name, report in survey.reports.items() if name != node):
-        if "settings_compared" not in report:  # a node before 0.11.0 names only the differences that it has found
-            comparisons.append([name for name, others in report.get("settings_differ", {}).items() if node in others])
-        elif node in report["settings_compared"]:
-            comparisons.append(report["settings_compared"][node])
-    return comparisons
+    compared = (report.get("settings_compared", {}) for name, report in survey.reports.items() if name != node)
+    return [each[node] for each in compared if node in each]
 
 
 def _find_stores_awaiting_approval(survey: ClusterHealthSurvey) -> dict[str, set[str]]:

@@ -219,12 +219,12 @@ class MemberChangeCommand(ABC):
             return pending, ["the node that answered does not know of the change"]
         if progress["waiting_for"]:
             return pending, [f"{node} {reason}" for node, reason in progress["waiting_for"].items()]
-        self.reported_secrets.update(progress.get("secrets", ()))
-        differences = progress.get("differences", dict.fromkeys(pending.adding))
+        self.reported_secrets.update(progress["secrets"])
+        differences = progress["differences"]
         if SETTINGS not in self.allowed and (
             unknown := [node for node in pending.adding if differences.get(node) is None]
         ):
-            advice = f"if a node runs an older release, upgrade it or add --allow-difference {SETTINGS}"
+            advice = f"to go on without that, add --allow-difference {SETTINGS}"
             return pending, [
                 f"{node} has not compared its settings with the members' yet; {advice}" for node in unknown
             ]

@@ -1,6 +1,6 @@
 """Formats the lines of ``swoosh status`` about the last backup, and about what will expire or run out.
 
-The reports may come from earlier releases, which lack these fields.
+The report of a node that waits with an empty disk lacks these fields.
 """
 
 from __future__ import annotations

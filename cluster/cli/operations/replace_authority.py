@@ -181,8 +181,7 @@ class AuthorityReplacementCommand:
     async def verify_replaceable_and_list_members(self) -> list[str]:
         """Return the names of the cluster's members.
 
-        End the command if their certificate authority cannot be replaced now, for example because a member runs an
-        older release.
+        End the command if their certificate authority cannot be replaced now.
         """
         try:
             found = await self._fetch_member_trust_reports()
@@ -193,8 +192,6 @@ class AuthorityReplacementCommand:
         for node in sorted(self.stopped):
             if node not in found or found[node].is_responding:
                 exit_with_error(f"--stopped: {node} {'is running' if node in found else 'is not a member'}")
-        if old := [node for node, member in found.items() if member.is_responding and member.trust is None]:
-            exit_with_error(f"upgrade {', '.join(old)} first: an older release keeps trusting the old authority")
         return sorted(found)
 
     async def complete_replacement_steps(

@@ -337,8 +337,6 @@ def list_snapshots(connection: CommandConnection, directory: Path | None) -> Non
             run_async_command(_fetch_snapshot_listing(connection.to_node(*each))) for each in found.endpoints.items()
         ]
         silent = found.silent
-        for remark in found.unasked.values():
-            print_message(remark)
     _print_snapshot_listings(connection, listings, listings)
     for name, reason in silent.items():
         print_message(f"{name} is unavailable: {reason}")

@@ -17,7 +17,6 @@ from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.operations.health_survey import (
     ClusterHealth,
     ClusterHealthSurvey,
-    HealthReport,
     fetch_health_of_members,
 )
 from cluster.cli.projects.propose import ProposalToSign, register_proposal_command
@@ -134,8 +133,7 @@ def _find_upgrade_obstacles(found: ClusterHealthSurvey, chart: Chart) -> Iterato
     joining = found.joining_ids
     silent = sorted((found.member_ids | joining) - found.reports.keys())
     if silent or not found.reports:
-        advice = "name the address of each older node with --endpoint" if found.unasked else "`swoosh status` says why"
-        yield f"{', '.join(silent) or 'every node'} did not answer; {advice}"
+        yield f"{', '.join(silent) or 'every node'} did not answer; `swoosh status` says why"
     for name, said in sorted(found.reports.items()):
         if said["missing"] and name not in joining:
             yield f"{name} is not ready: {'; '.join(said['missing'])}"
@@ -151,13 +149,4 @@ def _find_upgrade_obstacles(found: ClusterHealthSurvey, chart: Chart) -> Iterato
 
 
 def _list_nodes_with_chart(found: ClusterHealthSurvey, chart: Chart) -> list[str]:
-    return sorted(name for name, report in found.reports.items() if chart.hash in _list_node_chart_hashes(report))
-
-
-def _list_node_chart_hashes(said: HealthReport) -> list[str]:
-    """List the hashes of the statecharts that a node has, according to its health report ``said``.
-
-    A node of the first release reports no such list, and has only the active statechart.
-    """
-    listed: list[str] = said.get("charts", [said["chart_hash"]])
-    return listed
+    return sorted(name for name, report in found.reports.items() if chart.hash in report.get("charts", ()))

@@ -82,13 +82,6 @@ def test_a_cut_between_two_members_shows_although_others_reach_both() -> None:
     assert merge_member_reports({}) == {}
 
 
-def test_a_version_is_compared_with_the_majority_even_if_the_odd_node_answers() -> None:
-    blamed: HealthReport = {"role": "follower", "version": "0.14.0", "trouble": "runs 0.14.0, not 0.13.0"}
-    odd: HealthReport = {"role": "follower", "version": "0.13.0", "trouble": "suspended"}
-    rows = merge_member_reports({"n1": {"n1": odd, "n2": blamed, "n3": blamed}})
-    assert [row["trouble"] for row in rows.values()] == ["suspended; runs 0.13.0, not 0.14.0", None, None]
-
-
 async def test_a_member_is_asked_by_name_if_a_load_balancer_has_chosen_a_removed_node(monkeypatch) -> None:
     async def respond(endpoint, timeout, path, token, node=None, **query):
         report = {"cluster_id": "c", "node": node or "n1", "removed": node != "n3"}
