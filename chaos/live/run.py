@@ -57,15 +57,18 @@ async def run_fault_plan(
     drive: Drive | None = None,
     command: str = "",
     version: Path = PACKAGE_ROOT,
+    running_version: Path = PACKAGE_ROOT,
 ) -> ChaosResult:
     """Carry out a plan in a new directory. ``drive`` decides what happens when; by default, the steps one by one.
     ``command`` repeats the run. ``version`` is the folder of the version that makes the cluster, if not today's.
+    ``running_version`` is the one with which the nodes start.
 
     Raises:
         ExpectationFailed: the cluster did not even start.
     """
     async with prepare_cluster(plan, directory, proxies=proxies, seed=seed, version=version) as nemesis:
         cluster = nemesis.cluster
+        cluster.versions |= dict.fromkeys(cluster.nodes, running_version)
         cluster.start()
         await cluster.wait_until_ready()
         observed = await inject_faults_and_observe(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import compileall
 import shutil
 import subprocess
+import tomllib
 from pathlib import Path
 
 from cluster.chaos.programs import UnsupportedOnMachine
@@ -28,7 +29,7 @@ SOURCES = {
 """Says where a program comes from, if not from the Debian package of its name."""
 
 LAST_RELEASE = "98e638dc"
-"""The commit with which the benchmarks and `make compare-rules` compare the working tree."""
+"""The commit from which the upgrade tests and the soak start, and with which benchmarks and rules are compared."""
 
 
 def explain_missing_program(program: str) -> str:
@@ -62,11 +63,14 @@ def unpack_version(commit: str, folder: Path, *more_paths: str) -> Path:
     Raises:
         UnsupportedOnMachine: this repository does not have it.
     """
-    command = ["git", "archive", commit, "cluster", "swoosh", "statechart.yaml", *more_paths]
+    command = ["git", "archive", commit, "cluster", "swoosh", "statechart.yaml", "pyproject.toml", *more_paths]
     done = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, check=False)
     if done.returncode:
         raise UnsupportedOnMachine(f"the repository has no commit {commit}")
     folder.mkdir()
     subprocess.run(["tar", "-x", "-C", str(folder)], input=done.stdout, check=True)
+    # Without its own metadata, the version would report today's number.
+    number = tomllib.loads((folder / "pyproject.toml").read_text())["project"]["version"]
+    (folder / "swoosh.egg-info").write_text(f"Name: swoosh\nVersion: {number}\n")
     compileall.compile_dir(folder, quiet=1)  # every start would compile it again where no bytecode may be written
     return folder

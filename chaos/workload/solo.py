@@ -73,7 +73,7 @@ def the_chart() -> Chart:
     return load_chart(CHART.read_text(encoding="utf-8"))
 
 
-def next_text() -> str:
+def _build_next_text() -> str:
     """Return a statechart.yaml that a later release might have, in which CONTROL_PAUSED has the alias HOLD."""
     version = int(the_chart().version)
     text = CHART.read_text(encoding="utf-8").replace(f'version: "{version}"', f'version: "{version + 1}"', 1)
@@ -82,8 +82,8 @@ def next_text() -> str:
 
 @cache
 def next_chart() -> Chart:
-    """Return the statechart that ``next_text`` describes."""
-    return load_chart(next_text())
+    """Return the statechart that ``_build_next_text`` describes."""
+    return load_chart(_build_next_text())
 
 
 def next_build() -> Chart:

@@ -10,7 +10,6 @@ import shlex
 import signal
 import sys
 import time
-import tomllib
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
@@ -66,13 +65,9 @@ echo Done.
 @pytest.fixture
 def release(tmp_path):
     try:
-        folder = unpack_version(LAST_RELEASE, tmp_path / "release", "deploy", "pyproject.toml")
+        return unpack_version(LAST_RELEASE, tmp_path / "release", "deploy")
     except UnsupportedOnMachine as reason:
         pytest.skip(str(reason))
-    # Without its own metadata, the release would report today's version number.
-    number = tomllib.loads((folder / "pyproject.toml").read_text())["project"]["version"]
-    (folder / "swoosh.egg-info").write_text(f"Name: swoosh\nVersion: {number}\n")
-    return folder
 
 
 @pytest.fixture
