@@ -31,8 +31,9 @@ from cluster.agents.receipts.audit import AuditedHistory, AuditRequirements, aud
 from cluster.agents.receipts.format import TRAILER, VERSION, RawCommit, parse_commit, parse_receipt
 from cluster.agents.receipts.text import format_audit_report
 from cluster.agents.receipts.trust import parse_trusted_keys
+from cluster.common import lenient
 from cluster.integrity.stored import decode_json_object
-from cluster.providers import hmmm_votes, lenient
+from cluster.providers import hmmm_votes
 from cluster.raft import wire
 from cluster.raft.journal import verify_journal_row
 from cluster.runtime import exits

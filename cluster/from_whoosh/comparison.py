@@ -18,6 +18,8 @@ from typing import Any, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from cluster.common import lenient
+from cluster.common.received_text import sanitize_text
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import MirroredEvent, ShadowEventResult, apply_shadow_event, replace_board_tasks
 from cluster.from_whoosh.fields import find_differences
@@ -25,7 +27,6 @@ from cluster.from_whoosh.legacy import DocumentReader, WhooshReadError
 from cluster.from_whoosh.lists import read_all_pages
 from cluster.from_whoosh.record import WhooshComparisonResults
 from cluster.network.repositories import is_same_repository
-from cluster.providers import lenient
 from cluster.runtime.clock import Clock
 from swoosh.chart import Chart
 from swoosh.merkle import MerkleMap
@@ -93,7 +94,7 @@ class WhooshProjectsAndTasks:
         self._project_by_issue: dict[str, str] = {}
         ids = legacy.index_project_ids(projects)
         for task in tasks:
-            name = lenient.sanitize_text(ids.get(legacy.get_unmodified_id_field(task, "project_id", "council_id"), ""))
+            name = sanitize_text(ids.get(legacy.get_unmodified_id_field(task, "project_id", "council_id"), ""))
             if not name and (repository := legacy.get_repository(task)):
                 row = legacy.build_repository_project_row(repository)
                 name = row["id"]

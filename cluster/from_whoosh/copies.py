@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
+from cluster.common import lenient
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import MirroredEvent
 from cluster.from_whoosh.parts import WHOOSH_PARTS, WhooshPartName
@@ -22,7 +23,6 @@ from cluster.http import responses
 from cluster.http.whoosh import briefs, councils, ingest, issues, results, teams
 from cluster.http.whoosh.results import ReportedTaskOutcome
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
-from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX, WhooshSettings
 from swoosh import limits
 from swoosh.errors import Malformed

@@ -11,12 +11,12 @@ from enum import StrEnum
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
+from cluster.common import derived_ids
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask, WhooshReadError
 from cluster.from_whoosh.lists import ROWS_PER_PAGE, read_list_if_served
 from cluster.http.whoosh.briefs import is_same_brief
 from cluster.network.repositories import is_same_repository, normalize_repository_address
-from cluster.providers import lenient
 from cluster.runtime.clock import Clock, SystemClock
 from swoosh.errors import Malformed
 from swoosh.state import ProjectRegions
@@ -202,20 +202,21 @@ def _find_issues_without_task(sources: Sequence[str], held: MigrationProjectData
         if not has_issues and normalize_repository_address(source) != normalize_repository_address(
             held.regions.meta.repository
         ):
-            yield WhooshListedTask(id=source, name=lenient.derive_project_id(source), title=source, address=source)
+            yield WhooshListedTask(id=source, name=derived_ids.derive_project_id(source), title=source, address=source)
 
 
 def match_projects(source: MigrationSystemData, target: MigrationSystemData) -> dict[str, str]:
     """Map the id of each project of ``source`` that ``target`` has too, to its id there.
 
-    WHOOSH's project ids may contain any characters. `lenient.derive_project_id` turns such an id into the cluster's id,
+    WHOOSH's project ids may contain any characters. `derived_ids.derive_project_id` turns such an id into the cluster's id,
     and leaves the cluster's own ids unchanged. So two ids mean the same project if that function gives the same result
     for both. Each system chooses its own id for the project of an issue, which is found by its repository and brief.
     """
     ids = {
-        lenient.derive_project_id(name): name for name in sorted(target.projects, key=_is_invalid_cluster_project_id)
+        derived_ids.derive_project_id(name): name
+        for name in sorted(target.projects, key=_is_invalid_cluster_project_id)
     }
-    matches = {name: ids[own] for name in source.projects if (own := lenient.derive_project_id(name)) in ids}
+    matches = {name: ids[own] for name in source.projects if (own := derived_ids.derive_project_id(name)) in ids}
     unmatched = sorted(target.projects.keys() - matches.values())
     for name in sorted(source.projects.keys() - matches.keys()):
         if same := next(
@@ -238,4 +239,4 @@ def _is_invalid_cluster_project_id(name: str) -> bool:
 
     If WHOOSH has projects under both ``name`` and the derived id, the project with ``name`` is the original.
     """
-    return lenient.derive_project_id(name) != name
+    return derived_ids.derive_project_id(name) != name

@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from cluster.common import derived_ids, lenient
 from cluster.http import responses
 from cluster.http.whoosh.ingest import derive_repository_project_id
 from cluster.network.outbound import (
@@ -26,7 +27,6 @@ from cluster.network.outbound import (
 from cluster.network.repositories import is_same_repository
 from cluster.node.node import Node
 from cluster.node.task_index import STATUS
-from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from swoosh import limits
 from swoosh.client.transport import HttpReply
@@ -239,7 +239,7 @@ def build_project_regions(
         ),
         tasks=Tasks(entries=MerkleMap(board)),
         execution=Execution(
-            submissions=(SlurpSubmission("", "", tuple(sorted(map(lenient.derive_artifact_hash, submitted))), ""),),
+            submissions=(SlurpSubmission("", "", tuple(sorted(map(derived_ids.derive_artifact_hash, submitted))), ""),),
         ),
     )
 
@@ -252,7 +252,7 @@ def derive_task_name(theirs: str) -> str:
     """
     name = theirs if lenient.is_valid_name(theirs) else quote(theirs)
     # A long name is cut, and gets a hash of the whole.
-    return name if len(name) <= limits.NAME_CHARS_MAX else lenient.derive_project_id(theirs)
+    return name if len(name) <= limits.NAME_CHARS_MAX else derived_ids.derive_project_id(theirs)
 
 
 def _list_role_names(council: Mapping[str, Any], kind: str) -> tuple[str, ...]:

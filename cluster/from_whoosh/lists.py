@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from cluster.common import lenient
 from cluster.from_whoosh.legacy import DocumentReader, WhooshReadError, get_unmodified_id_field
-from cluster.providers import lenient
 
 ROWS_PER_PAGE = 500
 ROWS_MAX = 500_000

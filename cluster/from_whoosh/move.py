@@ -19,6 +19,7 @@ from urllib.parse import quote
 
 from msgspec.structs import replace
 
+from cluster.common import derived_ids, lenient
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.golden import HttpExchange, RequestSender
 from cluster.from_whoosh.inventory import (
@@ -32,7 +33,6 @@ from cluster.from_whoosh.inventory import (
 from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask
 from cluster.from_whoosh.task_matching import collapse_to_markdown_line, format_brief_item, match_tasks_across_systems
 from cluster.network.repositories import is_same_repository, normalize_repository_address
-from cluster.providers import lenient
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
 from swoosh.state import ProjectRegions
@@ -184,7 +184,7 @@ def plan_migration_steps(
     yield from _plan_agent_registration_steps(source, target)
     ids = match_projects(source, target)
     for name, held in sorted(source.projects.items()):
-        own = lenient.derive_project_id(name)
+        own = derived_ids.derive_project_id(name)
         there = target.projects[ids[name]] if name in ids else MigrationProjectData({}, ProjectRegions(), ())
         siblings = [
             each
@@ -297,7 +297,7 @@ def _build_ingest_body(task: WhooshListedTask, own: str, numbers: set[str]) -> d
     if own and task.repository and not is_same_repository(task.repository, own):  # it has numbers of its own
         return {"issue": issue, "repository": task.repository}
     number = (
-        lenient.derive_project_id(task.address or f"task {task.id}")
+        derived_ids.derive_project_id(task.address or f"task {task.id}")
         if derive_task_id(task.issue_number) in numbers
         else task.issue_number
     )
@@ -376,7 +376,7 @@ def build_design_briefs(results: StepResults) -> dict[str, str]:
     for step in results:
         if step.adds is not None and step.request is None:
             lines = found.setdefault(
-                lenient.derive_project_id(step.project), [f"# {collapse_to_markdown_line(step.project)}\n\n"]
+                derived_ids.derive_project_id(step.project), [f"# {collapse_to_markdown_line(step.project)}\n\n"]
             )
             lines.append(format_brief_item(step.adds))
     return {project_id: "".join(dict.fromkeys(lines)) for project_id, lines in found.items()}

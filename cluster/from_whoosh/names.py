@@ -1,7 +1,7 @@
 """Translates SWOOSH's ids of projects and tasks to WHOOSH's ids, where they differ.
 
 A project may be called `Atlas Three` at WHOOSH. That is not a valid project id, so SWOOSH derives a valid id
-(`lenient.derive_project_id`), and callers who receive the derived id use it from then on. WHOOSH knows only the
+(`derived_ids.derive_project_id`), and callers who receive the derived id use it from then on. WHOOSH knows only the
 original id, so calls that are forwarded to WHOOSH are translated. Task ids are translated too, since each system gives
 the task of an issue its own id.
 """
@@ -16,6 +16,7 @@ from contextlib import suppress
 from typing import Any
 from urllib.parse import quote, unquote
 
+from cluster.common import derived_ids, lenient
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask, WhooshReadError
 from cluster.from_whoosh.lists import read_all_pages
@@ -23,7 +24,6 @@ from cluster.from_whoosh.task_matching import match_tasks_across_systems
 from cluster.http.whoosh import tasks
 from cluster.network.repositories import is_same_repository
 from cluster.node.node import Node
-from cluster.providers import lenient
 from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh.errors import Malformed
 
@@ -34,7 +34,7 @@ for the response.
 LOOKUP_INTERVAL_SECONDS = 5.0
 _TASK_PATH_PATTERN = re.compile(r"/api/v1/tasks/([^/?]+)(.*)")
 _ID_WORD_PATTERN = re.compile(r"[a-z0-9._-]+")
-_DERIVED_ID_PATTERN = re.compile(rf"[a-z0-9][a-z0-9._-]*-[0-9a-f]{{{lenient.PROJECT_ID_HASH_DIGITS}}}")
+_DERIVED_ID_PATTERN = re.compile(rf"[a-z0-9][a-z0-9._-]*-[0-9a-f]{{{derived_ids.PROJECT_ID_HASH_DIGITS}}}")
 
 
 class ProjectIdTranslator:
@@ -148,4 +148,4 @@ def _derive_candidate_ids(project: Mapping[str, Any]) -> Iterator[str]:
         lenient.get_first_text_field(project, "name", "project_name"),
     ):
         with suppress(Malformed):
-            yield lenient.derive_project_id(name)
+            yield derived_ids.derive_project_id(name)

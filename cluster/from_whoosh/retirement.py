@@ -11,6 +11,7 @@ from typing import Any, Literal
 import msgspec
 from aiohttp import web
 
+from cluster.common import lenient
 from cluster.from_whoosh import accounting, inventory, lists, mesh, move, parts
 from cluster.from_whoosh.accounting import format_names
 from cluster.from_whoosh.inventory import MigrationSystemData, RowKind
@@ -23,7 +24,6 @@ from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
 from cluster.node.task_index import ANY_STATUS
-from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh import settings

@@ -14,13 +14,14 @@ from http import HTTPStatus
 import msgspec
 from aiohttp import web
 
+from cluster.common import lenient
+from cluster.common.received_text import sanitize_text
 from cluster.from_whoosh import legacy, refusals
 from cluster.http import responses
 from cluster.http.rate import get_client_address
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
-from cluster.providers import lenient
 from swoosh.errors import Malformed
 from swoosh.outcome import Code
 
@@ -139,5 +140,5 @@ class TrafficRecorder:
                 self._count(self.traffic.webhooks, repository, request, REPOSITORIES_MAX)
 
     def _count(self, table: CallTable, key: str, request: web.Request, size_max: int = ROUTES_MAX) -> None:
-        key = self._node.secret_check.scanner.redact_text(lenient.sanitize_text(key))[:KEY_CHARS_MAX]
+        key = self._node.secret_check.scanner.redact_text(sanitize_text(key))[:KEY_CHARS_MAX]
         add_calls(table, key, CallCount(1, self._node.signer.now_ms, get_client_address(request)), size_max)

@@ -38,6 +38,7 @@ from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.project_repository import read_project_repository
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.settings import WorkspaceOptions
+from cluster.common.derived_ids import is_project_of_issue
 from cluster.git.errors import RepositoryError
 from cluster.helper.brief_issues import ClosedBriefSuspender
 from cluster.helper.council import CouncilService
@@ -46,7 +47,6 @@ from cluster.helper.helper_problems import HelperProblemReporter, warn_with_reme
 from cluster.local_cluster.home import RepositoryHome, find_repository_home, open_cached_clone
 from cluster.network.node_list import HELPER_USER_AGENT
 from cluster.network.repositories import parse_repository_address
-from cluster.providers.lenient import is_project_of_issue
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from swoosh.client import Accepted, Board, Client, ClientError, Outcome, Unavailable

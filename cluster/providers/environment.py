@@ -22,8 +22,8 @@ from urllib.parse import quote
 
 import msgspec
 
+from cluster.common.received_text import sanitize_text
 from cluster.network.outbound import OutboundCall, OutboundGateway, Reply
-from cluster.providers import lenient
 from cluster.providers.provider import CONFLICT_CODES, LeaderTermContext, Provider, describe_fact_refusal
 from cluster.providers.system import OutsideSystemSettings, ProviderContext, is_http_url
 from cluster.providers.task_pool import ProviderTaskError, ProviderTaskPool
@@ -276,7 +276,7 @@ class EnvironmentProvisioner:
             await self._call_effect_receiver("GET", f"/health/{quote(project_id, safe='')}", project_id),
             EnvironmentHealth,
         )
-        body = {"status": health.status, "detail": lenient.sanitize_text(health.detail)[:200]}
+        body = {"status": health.status, "detail": sanitize_text(health.detail)[:200]}
         recorded = leadership.registry.get_newest_fact("health", project_id)
         if recorded is not None and recorded.expires_at > leadership.now_ms:
             self._changed_health_counts[project_id] = (

@@ -20,8 +20,8 @@ import msgspec
 import structlog
 from msgspec import field
 
+from cluster.common import lenient
 from cluster.network.outbound import OutboundBlocked, OutboundGateway, UnreachableError
-from cluster.providers import lenient
 from cluster.providers.mcp_probe import McpProtocolError, McpServerInfo, ToolServerProbeSettings, probe_tool_server
 from cluster.providers.provider import LeaderTermContext, Provider, describe_fact_refusal
 from cluster.providers.system import OutsideSystemSettings, ProviderContext, is_http_url

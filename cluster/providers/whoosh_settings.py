@@ -15,8 +15,9 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import asdict, replace
 
+from cluster.common import lenient
 from cluster.network.outbound import extract_host_and_port
-from cluster.providers import lenient, role_profiles
+from cluster.providers import role_profiles
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.system import ConfigFileReader, is_http_url, parse_and_prefix_errors
 from cluster.runtime.section import (

@@ -16,10 +16,10 @@ from click.testing import CliRunner, Result
 
 from cluster.agents.plans.brief import parse_brief_plan
 from cluster.cli import main
+from cluster.common import derived_ids
 from cluster.from_whoosh import golden
 from cluster.from_whoosh.simulated import SimulatedWhoosh, WhooshFaultSettings, build_whoosh_app
 from cluster.from_whoosh.simulated_records import WhooshDatabase, WhooshWriteRequest
-from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WhooshSettings as Settings
 from cluster.runtime.clock import SystemClock
 from cluster.security.bearer_tokens import BearerAccessConfig
@@ -182,7 +182,7 @@ async def test_any_name_and_text_is_moved_there_and_back_whole(legacy: Legacy, t
         command = ("whoosh", "import", legacy.url, "--endpoint", cluster.url, "--briefs", folder, "-o", "json")
         done = await legacy.run(*command)
         assert done.exit_code == 0, done.output
-        ids = sorted(map(lenient.derive_project_id, NAMES))
+        ids = sorted(map(derived_ids.derive_project_id, NAMES))
         assert cluster.projects == sorted(["atlas", *ids])
         assert sorted(each.name for each in folder.iterdir()) == [f"{each}.md" for each in ids]
         assert [each.name for each in tmp_path.iterdir()] == ["briefs"]

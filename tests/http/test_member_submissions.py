@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.providers.lenient import derive_artifact_hash
+from cluster.common.derived_ids import derive_artifact_hash
 from swoosh import limits
 from tests.helpers.node.council_node import CouncilNode, requests_never_wait  # noqa: F401
 

@@ -10,10 +10,11 @@ from unittest.mock import AsyncMock
 import aiohttp
 import pytest
 
+from cluster.common import derived_ids
+from cluster.common.received_text import sanitize_text
 from cluster.http.whoosh import arrival, councils, results
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.node.automatic_proposals import AutomaticProposer
-from cluster.providers import lenient
 from cluster.providers.provider import LeaderTermContext
 from cluster.runtime.clock import ManualClock, SystemClock
 from cluster.security.node_key import NodeKey
@@ -540,15 +541,15 @@ async def test_a_malformed_or_too_large_body_is_refused(body: bytes, media: str,
 
 def test_many_combining_marks_on_one_letter_are_cut_before_sorting() -> None:
     """Sorting them takes quadratic time: a name of 80 KB would block a node for twenty seconds."""
-    found = lenient.sanitize_text("a" + "\u0301" * 100_000 + "\u0316" * 100_000 + "b")
+    found = sanitize_text("a" + "\u0301" * 100_000 + "\u0316" * 100_000 + "b")
     assert found[0] == "\xe1" or found[0] == "a"
     assert len(found) < 40 and found.endswith("b")
 
 
 def test_joiners_stay_where_letters_need_them() -> None:
     word = "می‌خواهم 👩‍💻 HTML‌ها"
-    assert lenient.sanitize_text(f"{word}\u202e at\u200dlas\u200c") == f"{word} atlas"
-    assert lenient.derive_project_id("می‌خواهم") == lenient.derive_project_id("میخواهم"), "ids are as they were"
+    assert sanitize_text(f"{word}\u202e at\u200dlas\u200c") == f"{word} atlas"
+    assert derived_ids.derive_project_id("می‌خواهم") == derived_ids.derive_project_id("میخواهم"), "ids are as they were"
 
 
 # --- long texts -------------------------------------------------------------------------------------------------------

@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 import msgspec
 from aiohttp import web
 
+from cluster.common import lenient
 from cluster.common.versions import explain_outdated_statechart
 from cluster.http import checks, responses, transition
 from cluster.http.access import HttpAccessDenied
@@ -29,7 +30,6 @@ from cluster.http.request import NODE_APP_KEY, get_request_context, get_request_
 from cluster.http.whoosh import arrival, stated_times
 from cluster.http.whoosh.lateness import Lateness, OrderedRequest, SendTime, judge_lateness
 from cluster.node.node import Node
-from cluster.providers import lenient
 from cluster.providers.provider import ProposalRetryPolicy
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.security.bearer_tokens import BearerCaller

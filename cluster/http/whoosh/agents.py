@@ -14,6 +14,7 @@ import msgspec
 from aiohttp import web
 from msgspec.structs import asdict, replace
 
+from cluster.common import lenient
 from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
@@ -22,7 +23,6 @@ from cluster.http.whoosh import adapter, arrival, reading
 from cluster.http.whoosh.adapter import WhooshRequest
 from cluster.http.whoosh.lateness import AgentReport
 from cluster.node.node import Node
-from cluster.providers import lenient
 from cluster.providers.role_profiles import resolve_role_profile
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX, format_council_address, parse_base_url
 from cluster.security.permissions import Permission

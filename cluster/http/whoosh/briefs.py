@@ -9,6 +9,7 @@ from aiohttp import web
 from cluster.agents.forges.policy.items import BRIEF_TITLE_KEYWORD
 from cluster.agents.forges.webhooks import IssueEvent
 from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL
+from cluster.common import derived_ids, lenient
 from cluster.http import responses
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.whoosh import adapter, councils, issues, projects, reading, repositories
@@ -18,7 +19,6 @@ from cluster.http.whoosh.issue_events import RecordedIssueEvent
 from cluster.http.whoosh.issue_owners import find_issue_projects, is_made_for_issue
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
-from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WhooshSettings, was_council_formed_by_whoosh
 from swoosh import limits
 from swoosh.errors import Malformed
@@ -92,7 +92,7 @@ async def _choose_project_id(request: web.Request, event: IssueEvent) -> str:
         if is_made_for_issue(name, index.get_entry(name), event):
             return name
     if repositories.has_taken_name(node, event, usual):
-        return lenient.derive_issue_project_id(_get_repository_full_name(event), event.number, event.identity.id)
+        return derived_ids.derive_issue_project_id(_get_repository_full_name(event), event.number, event.identity.id)
     return usual
 
 
@@ -152,7 +152,7 @@ def derive_brief_project_id(event: IssueEvent) -> str:
 
     Raise ``Malformed`` if the issue has no number, or its repository has no name.
     """
-    return lenient.derive_issue_project_id(_get_repository_full_name(event), event.number)
+    return derived_ids.derive_issue_project_id(_get_repository_full_name(event), event.number)
 
 
 def _find_legacy_project_id(node: Node, event: IssueEvent) -> str | None:
@@ -162,7 +162,7 @@ def _find_legacy_project_id(node: Node, event: IssueEvent) -> str | None:
     Earlier releases never appended a hash to a project's id.
     """
     project = node.machine.read_outline(
-        lenient.derive_project_id(f"{_get_repository_full_name(event).replace('/', '.')}-{event.number}")
+        derived_ids.derive_project_id(f"{_get_repository_full_name(event).replace('/', '.')}-{event.number}")
     )
     if project is None or not isinstance(project.regions, ProjectRegions):
         return None

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from aiohttp import web
 
+from cluster.common import derived_ids, lenient
 from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
@@ -28,7 +29,6 @@ from cluster.http.whoosh.adapter import (
 from cluster.http.whoosh.lateness import ClaimOfRole, RequestForCouncil
 from cluster.node.automatic_votes import build_council_inputs, build_formation_inputs
 from cluster.node.node import Node
-from cluster.providers import lenient
 from cluster.providers.role_profiles import RoleProfile, resolve_role_profile, sort_brief_owner_first
 from cluster.providers.whoosh_settings import WhooshSettings, format_council_address, get_project_name
 from cluster.security.permissions import Permission
@@ -71,7 +71,7 @@ async def post_council_formation_request(request: web.Request) -> web.Response:
     call = await adapter.read_whoosh_request(request)
     node = request.app[NODE_APP_KEY]
     fields = call.document
-    project_id = lenient.derive_project_id(
+    project_id = derived_ids.derive_project_id(
         lenient.get_first_text_field(fields, "council_id", "project_id", "project_name", "name")
     )
     wanted = parse_council_with_descriptions(node, project_id, fields)
@@ -280,7 +280,7 @@ async def post_role_claim(request: web.Request) -> web.Response:
     if not role:
         raise Malformed("role_name: name the role to claim")
     node = request.app[NODE_APP_KEY]
-    project_id = lenient.derive_project_id(request.match_info["id"])
+    project_id = derived_ids.derive_project_id(request.match_info["id"])
     if (failed := await agents.record_agent_activity(request, call)) is not None:
         return failed
     await _wait_for_council_roles(request, project_id, role)

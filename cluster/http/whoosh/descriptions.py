@@ -12,7 +12,7 @@ from typing import Any
 from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
-from cluster.providers import lenient
+from cluster.common import lenient
 from cluster.providers.role_profiles import RoleProfile
 from cluster.shhh.scanner import Scanner
 from swoosh import canonical, limits

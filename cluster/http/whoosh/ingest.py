@@ -17,6 +17,7 @@ from weakref import WeakValueDictionary
 
 from aiohttp import web
 
+from cluster.common import derived_ids, lenient
 from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
@@ -32,7 +33,6 @@ from cluster.http.whoosh.issues import ReceivedIssue
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
-from cluster.providers import lenient
 from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
@@ -70,7 +70,7 @@ async def post_ingest(request: web.Request) -> web.Response:
     if issue is None and not wanted:
         raise Malformed("sources: name what to ingest, or give an issue with a title, an issue_url or a repository")
     named = lenient.get_first_text_field(fields, "project_id", "council_id", "project")
-    project_id = lenient.derive_project_id(named) if named else await find_project_by_repository(request, where)
+    project_id = derived_ids.derive_project_id(named) if named else await find_project_by_repository(request, where)
     if (
         project_id is None
         and where
@@ -152,7 +152,7 @@ def choose_repository_project(index: ProjectIndex, names: Iterable[str], spelled
 @lru_cache(maxsize=1_024)
 def derive_repository_project_id(repository: str) -> str:
     """Return the id of the project that holds the tasks of a repository which had no project."""
-    return lenient.derive_project_id(f"tasks {normalize_repository_address(repository)}")
+    return derived_ids.derive_project_id(f"tasks {normalize_repository_address(repository)}")
 
 
 async def create_repository_project(

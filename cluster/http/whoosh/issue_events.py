@@ -12,13 +12,13 @@ import msgspec
 from aiohttp import web
 
 from cluster.agents.forges.webhooks import IssueEvent
+from cluster.common import lenient
 from cluster.http import responses
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
 from cluster.http.whoosh import adapter, arrival, issue_order
 from cluster.http.whoosh.adapter import RequestDecision, TransitionIntent
 from cluster.http.whoosh.issue_order import EventStanding, IssueSnapshot
 from cluster.network.repositories import qualify_repository_id
-from cluster.providers import lenient
 from swoosh import canonical
 from swoosh.addresses import AddressGrammar
 from swoosh.errors import Malformed

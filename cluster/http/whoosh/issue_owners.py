@@ -10,10 +10,10 @@ from aiohttp import web
 from cluster.agents.forges.policy.items import BOARD_BRIEF_LABEL
 from cluster.agents.forges.webhooks import IssueEvent
 from cluster.agents.policy.tasks.source_issue import derive_issue_brief_id
+from cluster.common import derived_ids
 from cluster.http.request import NODE_APP_KEY
 from cluster.http.whoosh import ingest, issues, reading
 from cluster.node.indexes import ProjectIndex, ProjectIndexEntry
-from cluster.providers import lenient
 from swoosh.machine import Machine
 from swoosh.state import as_project
 
@@ -34,7 +34,7 @@ class IssueOwner(NamedTuple):
 def is_made_for_issue(name: str, project: ProjectIndexEntry, event: IssueEvent) -> bool:
     """Return whether this project of the event's repository was made for its issue, under whatever name."""
     repository_id = project.identity.id if project.identity else None
-    return lenient.is_project_of_issue(name, project.repository, repository_id, event.number)
+    return derived_ids.is_project_of_issue(name, project.repository, repository_id, event.number)
 
 
 class IssueProjects(NamedTuple):

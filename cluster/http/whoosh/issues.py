@@ -7,9 +7,9 @@ from typing import Any, NamedTuple
 
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.agents.issues.policy.issue_tasks import derive_issue_task_id, qualify_issue_task_id
+from cluster.common import derived_ids, lenient
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
-from cluster.providers import lenient
 from swoosh import limits
 from swoosh.hashing import compute_hex_digest
 from swoosh.removed_tasks import is_task_from_source
@@ -44,7 +44,7 @@ class ReceivedIssue(NamedTuple):
         return _make_task_id_unique(
             regions,
             _qualify_task_id_by_repository(
-                regions, derive_task_id(lenient.strip_zero_width_joiners(self.title)), self.repositories
+                regions, derive_task_id(derived_ids.strip_zero_width_joiners(self.title)), self.repositories
             ),
             self.address,
         )

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 from aiohttp import web
 
+from cluster.common import derived_ids, lenient
 from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.project_status import STATUS_READER
@@ -17,7 +18,6 @@ from cluster.http.whoosh import adapter, arrival, councils, reading
 from cluster.http.whoosh.adapter import TransitionIntent
 from cluster.http.whoosh.councils import CouncilRequest
 from cluster.node.node import Node
-from cluster.providers import lenient
 from cluster.providers.whoosh_settings import get_project_name
 from cluster.security.permissions import Permission
 from swoosh.hlc import HLC, format_timestamp
@@ -33,7 +33,7 @@ async def post_project(request: web.Request) -> web.Response:
     call = await adapter.read_whoosh_request(request)
     fields = call.document
     node = request.app[NODE_APP_KEY]
-    project_id = lenient.derive_project_id(
+    project_id = derived_ids.derive_project_id(
         lenient.get_first_text_field(fields, "project_id", "id", "name", "project_name")
     )
     wanted = councils.parse_council_with_descriptions(node, project_id, fields)

@@ -8,6 +8,7 @@ from typing import Any
 
 from aiohttp import web
 
+from cluster.common import derived_ids
 from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.project_status import build_project_status_fields
@@ -20,7 +21,6 @@ from cluster.http.request import (
 )
 from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
-from cluster.providers import lenient
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.security.permissions import Permission
 from swoosh.errors import Malformed
@@ -84,7 +84,7 @@ async def find_visible_project(node: Node, named: str) -> Project | None:
     WHOOSH's callers.
     """
     try:
-        project = await node.projects.load(lenient.derive_project_id(named))
+        project = await node.projects.load(derived_ids.derive_project_id(named))
     except Malformed:
         return None
     return project if project is not None and isinstance(project.regions, ProjectRegions) else None

@@ -11,7 +11,8 @@ from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Any, NamedTuple
 
-from cluster.providers import lenient
+from cluster.common import lenient
+from cluster.common.received_text import sanitize_text
 from cluster.shhh.report import select_quarantining_findings
 from cluster.shhh.scanner import Scanner
 from swoosh import limits
@@ -155,7 +156,7 @@ def _find_first_text_field(said: Mapping[str, Any], fields: tuple[str, ...]) -> 
             return field, text
     for field in fields:
         if isinstance(value := said.get(field), dict | list) and value:
-            return field, lenient.sanitize_text(json.dumps(value, ensure_ascii=False))
+            return field, sanitize_text(json.dumps(value, ensure_ascii=False))
     return fields[0], ""
 
 

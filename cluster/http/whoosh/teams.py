@@ -12,6 +12,7 @@ from typing import Any
 
 from aiohttp import web
 
+from cluster.common import derived_ids, lenient
 from cluster.http import responses, watch
 from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY
@@ -24,7 +25,6 @@ from cluster.http.whoosh.adapter import (
     WhooshRequest,
 )
 from cluster.node.node import Node
-from cluster.providers import lenient
 from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
@@ -82,7 +82,7 @@ async def post_team_submission(request: web.Request) -> web.Response:
     """
     call = await adapter.read_agent_request(request)
     artifact_hashes = parse_artifact_hashes(call.document)
-    project_id = lenient.derive_project_id(request.match_info["id"])
+    project_id = derived_ids.derive_project_id(request.match_info["id"])
     if (failed := await agents.record_agent_activity(request, call)) is not None:
         return failed
     decide = partial(_decide_team_submission, request.app[NODE_APP_KEY], call, artifact_hashes)
@@ -110,7 +110,7 @@ def parse_artifact_hashes(said: Mapping[str, Any]) -> list[str]:
     listed = listed or tuple(filter(None, [lenient.get_first_text_field(said, "hash", "cid", "ucxl_address")]))
     if not listed:
         raise Malformed("artifacts: list the results by hash or address, or give a ucxl_address")
-    hashes = list(dict.fromkeys(map(lenient.derive_artifact_hash, listed)))
+    hashes = list(dict.fromkeys(map(derived_ids.derive_artifact_hash, listed)))
     if len(hashes) > limits.EVIDENCE_MAX:
         raise Malformed(f"artifacts: {len(hashes)} are listed; at most {limits.EVIDENCE_MAX} can be kept")
     return hashes

@@ -42,6 +42,8 @@ from cluster.agents.issues.policy.issue_tasks import (
     hash_title_and_text,
 )
 from cluster.agents.policy.issue_notes import IssueNoteTopic, read_latest_issue_note
+from cluster.common import derived_ids, lenient
+from cluster.common.received_text import sanitize_text
 from cluster.http import responses
 from cluster.http.access import read_and_verify_webhook
 from cluster.http.authorisation import requires
@@ -56,7 +58,6 @@ from cluster.http.whoosh.issue_owners import find_issue_projects
 from cluster.http.whoosh.issues import ReceivedIssue
 from cluster.http.whoosh.lateness import IssueReopening, Lateness, SendTime, judge_lateness
 from cluster.node.node import Node
-from cluster.providers import lenient
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.runtime.clock import wait_for_future_or_deadline
@@ -146,9 +147,7 @@ async def _record_and_apply_event(
 def _build_issue_snapshot(
     call: WhooshRequest, event: IssueEvent, meaning: _ClassifiedIssueEvent, *, is_brief: bool
 ) -> IssueSnapshot:
-    text = hash_title_and_text(
-        lenient.get_first_text_field(event.issue, "title"), lenient.sanitize_text(meaning.source)
-    )
+    text = hash_title_and_text(lenient.get_first_text_field(event.issue, "title"), sanitize_text(meaning.source))
     return IssueSnapshot(
         body=compute_hex_digest("body", call.body)[:16],
         updated_ms=issue_events.read_update_time_ms(event),
@@ -236,7 +235,7 @@ async def _sync_board_with_issue(
     owner = found.owner
     project_id = owner.project if owner else found.for_tasks
     if named:
-        project_id = lenient.derive_project_id(named)
+        project_id = derived_ids.derive_project_id(named)
     if owner and (owner.is_brief or (owner.is_polled and owner.project != project_id)):
         return responses.build_ignored_response(owner.reason)
     if project_id is None and meaning.releases and not _may_add_task(order.standing, meaning):
@@ -244,7 +243,7 @@ async def _sync_board_with_issue(
     if project_id is None and where and is_source and meaning.releases:
         project_id = ingest.derive_repository_project_id(where[0])
         if event.identity and repositories.has_taken_name(node, event, project_id):
-            project_id = lenient.derive_project_id(f"{project_id} {event.identity.id}")
+            project_id = derived_ids.derive_project_id(f"{project_id} {event.identity.id}")
         if (
             created := await ingest.create_repository_project(request, call, where[0], project_id)
         ).status != HTTPStatus.OK:
@@ -454,7 +453,7 @@ def _decide_on_eligible_issue(
     if task and (task.title, task.text) == (issue.title, issue.text):  # it keeps its reading
         outside = task.outside or not (is_followed or meaning.is_inside)
     else:
-        issue = issue._replace(title=text.title, text=lenient.sanitize_text(text.text))
+        issue = issue._replace(title=text.title, text=sanitize_text(text.text))
     wording = issues.build_issue_transition_inputs(issue, issue_details, outside=outside)
     says = _build_task_id_fields(project, name) | adapter.build_warnings_field(issue_details.warnings)
     if task is None:
