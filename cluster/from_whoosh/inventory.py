@@ -208,7 +208,7 @@ def _find_issues_without_task(sources: Sequence[str], held: MigrationProjectData
 def match_projects(source: MigrationSystemData, target: MigrationSystemData) -> dict[str, str]:
     """Map the id of each project of ``source`` that ``target`` has too, to its id there.
 
-    WHOOSH's project ids may contain any characters. `derived_ids.derive_project_id` turns such an id into the cluster's id,
+    WHOOSH's project ids may contain any characters. `derive_project_id` turns such an id into the cluster's id,
     and leaves the cluster's own ids unchanged. So two ids mean the same project if that function gives the same result
     for both. Each system chooses its own id for the project of an issue, which is found by its repository and brief.
     """

@@ -8,7 +8,6 @@ import sys
 
 import click
 import pytest
-import trustme
 
 from cluster.cli import main
 from cluster.cli.common import output
@@ -58,7 +57,7 @@ async def test_everyday_commands_load_nothing_heavy(url, tmp_path, command, expe
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "unused"),
-    [("dev", {"acp", "pydantic", "rich", "cluster.agents.workspace.factory"}), ("task", {"markdown_it"})],
+    [("dev", {"acp", "pydantic", "cluster.agents.workspace.factory"}), ("task", {"markdown_it"})],
 )
 def test_a_command_loads_no_library_that_it_does_not_use(tmp_path, command, unused):
     assert not started(tmp_path, command, "--help")[1] & unused
@@ -69,18 +68,6 @@ async def test_json_output_does_not_load_rich(url, tmp_path):
     printed, modules = await asyncio.to_thread(started, tmp_path, "projects", "--endpoint", url, "-o", "json")
     assert "default" in printed
     assert not modules & {*HEAVY, "rich"}
-
-
-@pytest.mark.slow
-def test_a_node_starts_without_rich_and_still_verifies_certificates(tmp_path):
-    trustme.CA().cert_pem.write_to_path(tmp_path / "ca.pem")
-    program = """if True:
-        import cluster.cli.operations.serve, aiohttp.connector as it, sys
-        assert "rich" not in sys.modules
-        assert len(it._SSL_CONTEXT_VERIFIED.get_ca_certs()) == 1 and not it._SSL_CONTEXT_UNVERIFIED.get_ca_certs()
-        import rich
-    """
-    subprocess.run([sys.executable, "-c", program], env={"SSL_CERT_FILE": str(tmp_path / "ca.pem")}, check=True)
 
 
 @pytest.mark.slow

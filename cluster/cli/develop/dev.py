@@ -11,9 +11,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from cluster.runtime import node_libraries  # noqa: F401
-
-# isort: split
 from cluster.cli.common.errors import run_async_command
 from cluster.cli.common.known_clusters import DEFAULT_ENDPOINT, is_default_endpoint_used_by_another_program
 from cluster.cli.common.messages import exit_with_error, print_message

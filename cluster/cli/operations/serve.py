@@ -10,9 +10,6 @@ Without a configuration file, the variables of v1.0.0 describe a single node (cl
 
 from __future__ import annotations
 
-import cluster.runtime.node_libraries  # noqa: F401
-
-# isort: split
 import asyncio
 import shutil
 import sys
