@@ -1,7 +1,7 @@
-"""Draws the chart: as Graphviz DOT for web pages and printing, as Mermaid for Markdown, and as plain SVG.
+"""Draws the chart: as Graphviz DOT for web pages and printing, and as Mermaid for Markdown.
 
 The picture is made from the same chart that the reducer uses, so it always shows the machine that runs.
-All are drawn from one model: boxes (the nodes of the chart's tree), regions in them, phases in those. These
+Both are drawn from one model: boxes (the nodes of the chart's tree), regions in them, phases in those. These
 rules keep it readable:
 
 * edges between the same two phases are one edge with several names;
@@ -16,7 +16,6 @@ This module only produces text; cluster/ runs Graphviz.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from html import escape
 from itertools import pairwise
 from typing import Any, NamedTuple
 
@@ -369,48 +368,3 @@ def _render_mermaid_box(box: DiagramBox) -> Iterator[str]:
 
 def _format_mermaid_label(names: Iterable[str]) -> str:
     return "<br/>".join(names)
-
-
-# --- SVG without a layout program -------------------------------------------------------------------------------------
-
-_ROW = 16
-_COLUMN = 7
-_PAGE_WIDTH = 1_500
-
-
-def render_svg(chart: Chart, phases: ActivePhases | None = None) -> str:
-    """Render the chart as a plain SVG, with a column for each region and its arrows as text.
-
-    ``render_dot`` gives a better picture if Graphviz is available.
-    """
-    x = y = _ROW
-    below = width = 0
-    drawn: list[str] = []
-    for box in build_diagram(chart, phases).boxes:
-        for region in box.regions:
-            lines = [(f"{box.name}: {region.title}", "title"), *_iter_svg_text_lines(region)]
-            wide = max(len(text) for text, _ in lines) * _COLUMN + 2 * _ROW
-            if x > _ROW and x + wide > _PAGE_WIDTH:
-                x, y = _ROW, below + _ROW
-            high = (len(lines) + 1) * _ROW
-            drawn.append(f'<rect x="{x}" y="{y}" width="{wide}" height="{high}" rx="6"/>')
-            drawn += [
-                f'<text x="{x + _ROW}" y="{y + place * _ROW + 4}" class="{kind}">{escape(text)}</text>'
-                for place, (text, kind) in enumerate(lines, start=1)
-            ]
-            x, below, width = x + wide + _ROW, max(below, y + high), max(width, x + wide + _ROW)
-    style = (
-        "text{font:12px monospace;white-space:pre}rect{fill:#fff;stroke:#888}"
-        f".title,.phase,.lit{{font-weight:bold}}.lit{{fill:{_LIT}}}"
-    )
-    head = f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{below + _ROW}"><style>{style}</style>'
-    return "\n".join((head, *drawn, "</svg>", ""))
-
-
-def _iter_svg_text_lines(region: DiagramRegion) -> Iterator[tuple[str, str]]:
-    for phase in region.phases:
-        yield f"{'▶' if phase.lit else '●'} {phase.name}", "lit" if phase.lit else "phase"
-        for edge in region.edges:
-            if edge.source == phase.name:
-                yield f"    → {edge.target}: {', '.join(edge.names)}", "edge"
-        yield from ((f"    {text}", "edge") for text in phase.text)

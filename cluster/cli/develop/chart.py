@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from cluster.cli.common.connection import CommandConnection, add_credential_options, add_endpoint_options
-from cluster.cli.common.messages import print_message
+from cluster.cli.common.messages import exit_with_error
 from cluster.cli.common.project_options import project_option
 from cluster.cli.common.queries import fetch_active_chart, fetch_state_or_exit
 from cluster.cli.develop.graphviz import GraphvizError, convert_dot_to_svg
@@ -19,7 +19,7 @@ from swoosh.client import Client
 from swoosh.client.tokens import (
     ReadCredential,
 )
-from swoosh.drawing import ActivePhases, render_dot, render_mermaid, render_svg
+from swoosh.drawing import ActivePhases, render_dot, render_mermaid
 
 _LIVE_CHART_TIMEOUT_SECONDS = 5.0
 
@@ -31,7 +31,7 @@ _LIVE_CHART_TIMEOUT_SECONDS = 5.0
     type=click.Choice(["svg", "mermaid", "dot"]),
     default="svg",
     show_default=True,
-    help="The format of the drawing.",
+    help="The format of the drawing. svg needs Graphviz.",
 )
 @click.option("--out", type=click.Path(dir_okay=False, path_type=Path), help="Write here instead of standard output.")
 @click.option("--live", is_flag=True, help="Ask the cluster, and mark the current phases of --project.")
@@ -65,8 +65,7 @@ def _render_chart(form: str, machine: Chart, phases: ActivePhases) -> str:
     try:
         return convert_dot_to_svg(text)
     except GraphvizError as error:
-        print_message(f"{error}. This is a plainer drawing.")
-        return render_svg(machine, phases)
+        exit_with_error(f"{error}. --format mermaid and --format dot work without it")
 
 
 async def _fetch_chart_and_phases(client: Client, project: str) -> tuple[Chart, ActivePhases]:

@@ -1,14 +1,13 @@
 """``swoosh chart``: the picture, its output file, and the errors."""
 
 from pathlib import Path
-from xml.etree import ElementTree
 
 import pytest
 
 from cluster.chaos.programs import find_free_port
 from cluster.cli.common.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.config import packaged_chart
-from swoosh.drawing import build_diagram, render_dot, render_mermaid, render_svg
+from swoosh.drawing import render_dot, render_mermaid
 from tests.helpers.needs import needs
 from tests.helpers.node.terminal import swoosh
 
@@ -22,17 +21,11 @@ def test_mermaid_and_dot_need_no_other_program(monkeypatch: pytest.MonkeyPatch) 
         assert (done.exit_code, done.stdout) == (0, text)
 
 
-def test_without_graphviz_a_plainer_svg_is_drawn(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_graphviz_the_other_formats_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
     done = swoosh("chart")
-    assert done.exit_code == 0 and "Graphviz" in done.stderr
-    shown = "".join(ElementTree.fromstring(done.stdout).itertext())
-    drawn = [phase.name for box in build_diagram(MACHINE).boxes for region in box.regions for phase in region.phases]
-    assert len(drawn) > 20 and all(name in shown for name in drawn)
-
-
-def test_the_plain_drawing_marks_the_present_phase() -> None:
-    assert 'class="lit">▶ ELECT<' in render_svg(MACHINE, {"council": "ELECT"})
+    assert (done.exit_code, done.stdout) == (1, "")
+    assert "apt install graphviz" in done.stderr and "--format mermaid" in done.stderr
 
 
 @needs("dot")
