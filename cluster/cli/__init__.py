@@ -133,7 +133,7 @@ class _LazyCommandGroup(click.Group):
     """Loads each command from its module on demand, and lists the commands by purpose."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return [name for name, module in _MODULES_BY_COMMAND.items() if find_spec(module)]
+        return list(_MODULES_BY_COMMAND)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         known = self.list_commands(ctx)
@@ -166,7 +166,7 @@ class _LazyCommandGroup(click.Group):
         return command.get_short_help_str(80) if command else ""
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        if cmd_name not in _MODULES_BY_COMMAND or not find_spec(_MODULES_BY_COMMAND[cmd_name]):
+        if cmd_name not in _MODULES_BY_COMMAND:
             return None
         found: click.Command = getattr(_import_command(_MODULES_BY_COMMAND[cmd_name]), cmd_name.replace("-", "_"))
         return found

@@ -6,6 +6,7 @@ import signal
 import subprocess
 
 import pytest
+import uvloop
 
 from cluster.runtime.children import (
     ChildProcess,
@@ -84,7 +85,6 @@ def test_a_blocking_caller_does_not_wait_beyond_its_timeout():
 
 
 def test_a_child_starts_on_the_event_loop_of_a_node(tmp_path):
-    uvloop = pytest.importorskip("uvloop")
     child = ChildProcess(("cat",), folder=tmp_path, group=ProcessGroupMode.INHERITED, **PIPES)
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         assert runner.run(child.run(b"sent")).stdout == b"sent"

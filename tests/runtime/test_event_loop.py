@@ -9,7 +9,7 @@ import struct
 
 import pytest
 
-from cluster.cli.operations.serve import _choose_event_loop_factory
+from cluster.runtime.event_loop import NodeEventLoop
 
 LINGER_FOR_NO_TIME = struct.pack("ii", 1, 0)
 
@@ -36,5 +36,5 @@ def test_a_socket_forgets_its_descriptor_when_the_peer_has_left_before_the_hands
         with pytest.raises(OSError, match="Bad file descriptor"):
             os.fstat(descriptor)
 
-    with asyncio.Runner(loop_factory=_choose_event_loop_factory()) as runner:
+    with asyncio.Runner(loop_factory=NodeEventLoop) as runner:
         runner.run(connect())

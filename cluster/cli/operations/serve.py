@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import shutil
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import AsyncExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -54,6 +54,7 @@ from cluster.raft.journal import Journal
 from cluster.raft.transport import PeerTransport
 from cluster.runtime import exits
 from cluster.runtime.clock import Clock, read_cpu_seconds
+from cluster.runtime.event_loop import NodeEventLoop
 from cluster.runtime.exits import RUNBOOK_LINK, ExitCode
 from cluster.runtime.file_watch import FileWatch
 from cluster.runtime.paths import exists, is_dir
@@ -163,7 +164,7 @@ def serve(path: Path | None, or_variables: bool, rejoin: bool, yes: bool) -> Non
             check_startup_requirements(settings, clock)
             replace_store_for_rejoin(settings, genesis, chart, confirmed=yes)
         tune_for_low_latency()
-        with asyncio.Runner(loop_factory=_choose_event_loop_factory()) as runner:
+        with asyncio.Runner(loop_factory=NodeEventLoop) as runner:
             runner.run(run_node(settings, genesis, chart, clock, SystemEntropy(), path))
     except CorruptDataError as error:
         exits.exit_fatally(ExitCode.DAMAGED, str(error))
@@ -235,15 +236,6 @@ def replace_store_for_rejoin(settings: NodeConfig, genesis: Genesis, chart: Char
     if settings.file.empty_disk == "stop":  # a waiting node first asks the members for their bootstrap
         store_files.create_store(settings, genesis, chart, SystemEntropy(), rejoining=True)
     _log.warning("store replaced", was=found.reason, aside=[str(path) for path in aside])
-
-
-def _choose_event_loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
-    """Return uvloop's loop factory, or None for the standard event loop on a system without uvloop."""
-    try:
-        from cluster.runtime.event_loop import NodeEventLoop
-    except ImportError:
-        return None
-    return NodeEventLoop
 
 
 async def run_node(
