@@ -11,6 +11,7 @@ not broken, so the breaker stays closed.
 
 from __future__ import annotations
 
+from cluster.runtime.backoff import double_pause
 from cluster.runtime.clock import Clock
 from swoosh.hlc import format_timestamp
 
@@ -73,7 +74,7 @@ class CircuitBreaker:
         Pass 0 if the response did not give a length. Each such pause is then twice as long as the previous pause, up to
         `BREAKER_PAUSE_SECONDS`.
         """
-        longer = min(2 * self._busy or FIRST_BUSY_PAUSE_SECONDS, BREAKER_PAUSE_SECONDS)
+        longer = double_pause(self._busy, FIRST_BUSY_PAUSE_SECONDS, BREAKER_PAUSE_SECONDS)
         self.record_success()
         self._busy = longer
         self._busy_until = max(self._busy_until, self._clock.monotonic() + (seconds or longer))

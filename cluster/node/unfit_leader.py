@@ -23,6 +23,7 @@ from cluster.node.slow_parts import SlowPartFinder
 from cluster.proposals.disk_check import DiskMonitor
 from cluster.providers.provider import Provider
 from cluster.raft.transfer import HandoverReason
+from cluster.runtime.backoff import double_pause
 from cluster.runtime.clock import Clock
 
 FULL_DISK_RETRY_SECONDS = 10.0
@@ -118,7 +119,7 @@ class LeaderFitnessMonitor:
             self.reason = HandoverReason.DISK_SLOW
             _log.warning("disk slow, handing over", to=successor)
         else:
-            self._license_timeout = min(2 * self._license_timeout, UNLICENSED_SECONDS_MAX)
+            self._license_timeout = double_pause(self._license_timeout, UNLICENSED_SECONDS, UNLICENSED_SECONDS_MAX)
             self.reason = HandoverReason.NO_LICENSE
             _log.warning("no license here, handing over", to=successor)
         return successor
@@ -151,9 +152,9 @@ class LeaderFitnessMonitor:
         if successor is not None:
             self.reason = HandoverReason.UNREACHABLE
             is_repeated = now < self._unreached_at + 2 * UNREACHED_SECONDS_MAX
-            longer = min(2 * self._unreached_pause, UNREACHED_SECONDS_MAX)
+            previous = self._unreached_pause if is_repeated else 0.0
             self._unreached_at = now
-            self._unreached_pause = longer if is_repeated else UNREACHED_SECONDS
+            self._unreached_pause = double_pause(previous, UNREACHED_SECONDS, UNREACHED_SECONDS_MAX)
             _log.warning(
                 "unreachable, handing over", to=successor, cut_off=self._checks.list_members_unable_to_reach(self._me)
             )

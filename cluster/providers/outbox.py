@@ -31,6 +31,7 @@ import structlog
 from cluster.common.text import format_count_with_noun
 from cluster.network.license_gate import LicenseGate
 from cluster.providers.provider import LeaderTermContext
+from cluster.runtime.backoff import double_pause
 from cluster.runtime.clock import WakeupSignal
 from cluster.runtime.exits import Redactor
 from cluster.storage.store import Store
@@ -195,8 +196,8 @@ class _RetryPause:
     until: float = float("-inf")
     length: float = 0.0
 
-    def double_pause(self, now: float, max_seconds: float) -> None:
-        self.length = min(2 * self.length or FIRST_RETRY_PAUSE_SECONDS, max_seconds)
+    def lengthen(self, now: float, max_seconds: float) -> None:
+        self.length = double_pause(self.length, FIRST_RETRY_PAUSE_SECONDS, max_seconds)
         self.until = now + self.length
 
     def reset(self) -> None:
@@ -375,7 +376,7 @@ class Outbox:
         if result.delivered:
             self._pause.reset()
         elif problem is not None:
-            self._pause.double_pause(now, SINK_PAUSE_SECONDS_MAX)
+            self._pause.lengthen(now, SINK_PAUSE_SECONDS_MAX)
         self.failed += problem is not None
         was_sink_asked = result.delivered or any(
             each.why is UndeliveredReason.REFUSED for each in result.undelivered.values()
@@ -406,7 +407,7 @@ class Outbox:
             if backlog.undelivered is None or backlog.undelivered[:2] != undelivered[:2]:
                 _log.warning("outbox holds a project", outbox=self.name, project=project, **undelivered._asdict())
         backlog.undelivered = undelivered
-        backlog.pause.double_pause(
+        backlog.pause.lengthen(
             now, REFUSED_PAUSE_SECONDS_MAX if undelivered.why is UndeliveredReason.REFUSED else SINK_PAUSE_SECONDS_MAX
         )
 

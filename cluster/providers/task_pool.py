@@ -12,17 +12,13 @@ from collections.abc import Awaitable, Callable, Collection, Iterable
 from typing import NamedTuple
 
 from cluster.network.outbound import OutboundBlocked, UnreachableError
+from cluster.runtime.backoff import double_pause
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
 
 CONCURRENCY_MAX = 16
 PAUSE_MIN_SECONDS = 2.0
 PAUSE_MAX_SECONDS = 30.0
-PAUSE_DOUBLINGS_MAX = 8
-"""Limits how often the retry pause of a failing task is doubled.
-
-Without the limit, the pause would become too large for a clock during a long outage.
-"""
 
 
 class ProviderTaskError(Exception):
@@ -32,12 +28,10 @@ class ProviderTaskError(Exception):
 
 
 class _LastRun(NamedTuple):
-    """Records the last run of a provider's task: when the task may run again, how often it has failed in a row, and
-    why.
-    """
+    """Records the last run of a provider's task: when it may run again, the pause for its last failure, and why."""
 
     due_at: float
-    failures: int
+    backoff: float
     error: str | None
 
 
@@ -113,17 +107,17 @@ class ProviderTaskPool:
 
     async def _run_task(self, name: str, job: Callable[[], Awaitable[float]]) -> None:
         last = self._last_runs.get(name)
-        failures = 0 if last is None else last.failures
+        backoff = 0.0 if last is None else last.backoff
         try:
             pause = await job()
-            failures = 0
+            backoff = 0.0
             failure = None
         except OutboundBlocked as error:  # nothing was sent, so trying again is cheap
             pause = PAUSE_MIN_SECONDS
             failure = str(error)
         except (ProviderTaskError, UnreachableError) as error:
-            pause = min(PAUSE_MAX_SECONDS, PAUSE_MIN_SECONDS * 2**failures)
+            backoff = double_pause(backoff, PAUSE_MIN_SECONDS, PAUSE_MAX_SECONDS)
+            pause = backoff
             failure = str(error)
-            failures = min(failures + 1, PAUSE_DOUBLINGS_MAX)
         jitter = 0.5 + 0.5 * self._entropy.random() if failure else 1.0
-        self._last_runs[name] = _LastRun(self._clock.monotonic() + pause * jitter, failures, failure)
+        self._last_runs[name] = _LastRun(self._clock.monotonic() + pause * jitter, backoff, failure)
