@@ -1,5 +1,6 @@
 """An operator upgrades the last release's cluster and runner as docs/upgrades.md says, in the middle of a brief.
 
+The chaos callers work meanwhile, and the operator goes back once before the activation.
 The nodes, the helper, the runner, HAProxy and Gitea are real. The last release runs with today's packages.
 """
 
@@ -21,10 +22,18 @@ import pytest
 from chaos.live.outside import Haproxy
 from chaos.live.plain_platform import PlainPlatform
 from chaos.live.tools import LAST_RELEASE, unpack_version
+from cluster.chaos.checker.agreement import check_consistency
+from cluster.chaos.checker.recording import HistoryJournal, drop_records_after, fetch_node_records
+from cluster.chaos.nodes import ObservedCluster
+from cluster.chaos.plan import Plan
 from cluster.chaos.programs import LOOPBACK, UnsupportedOnMachine, find_free_port
+from cluster.chaos.result import UNRECORDED_TRANSITIONS, list_accepted_attempts, list_unanswered_calls
+from cluster.chaos.run import run_callers_in_background
+from cluster.chaos.traffic import TrafficGenerator, list_project_names
 from cluster.directory.opening import open_platform_directory
 from cluster.runtime.version import VERSION
 from swoosh.client import Accepted, Client, Key
+from swoosh.client.tokens import KeyTokens
 from tests.helpers.common.source_tree import ROOT
 from tests.helpers.standins.scripted_claude import script
 from tests.helpers.system.gitea import needs_gitea, shared_gitea
@@ -151,6 +160,48 @@ class Writer:
         until(f"all steps at {url}", lambda: asyncio.run(self.list_stored(url))[: len(acknowledged)] == acknowledged)
 
 
+class ChaosCallers:
+    """Runs the callers of `swoosh chaos` through the load balancer, and checks their history against each node."""
+
+    PLAN = Plan(why="Nobody notices an upgrade.", steps=(), callers=2, pause=0.3, answered=True)
+
+    def __init__(self, operator, cluster_id, key, history):
+        self._url = operator.url
+        self._key = key
+        nodes = {f"node-{number}": url for number, url in enumerate(operator.node_urls, 1)}
+        self._cluster = ObservedCluster(cluster_id, nodes, KeyTokens(key))
+        self._journal = HistoryJournal(history)
+        self._stopped = Event()
+
+    @contextmanager
+    def calling(self):
+        with ThreadPoolExecutor() as threads:
+            done = threads.submit(asyncio.run, self._call())
+            try:
+                yield
+            finally:
+                self._stopped.set()
+            done.result()
+
+    async def _call(self):
+        traffic = TrafficGenerator(self._cluster, self._key, self._journal, self.PLAN, prefix="chaos-", via=self._url)
+        async with run_callers_in_background(self._journal, traffic.run):
+            await asyncio.to_thread(self._stopped.wait)
+
+    async def assert_nothing_is_lost(self):
+        index = (await self._cluster.wait_for_equal_states()).find_largest_agreeing_group().at_index
+        projects = list_project_names(self.PLAN, "chaos-")
+        dumps = {
+            node: drop_records_after(await fetch_node_records(url, index, projects, self._cluster.token), index)
+            for node, url in self._cluster.nodes.items()
+        }
+        history = self._journal.events
+        found = check_consistency(history, dumps, converged=True, unrecorded=frozenset(UNRECORDED_TRANSITIONS))
+        assert (found.violations, list_unanswered_calls(history)) == ([], [])
+        assert list_accepted_attempts(history)
+        print(f"{len(list_accepted_attempts(history))} steps of the chaos callers")
+
+
 class Operator:
     """Runs the cluster. Without systemd, it starts and restarts the services as `apply` would."""
 
@@ -185,11 +236,21 @@ class Operator:
         self._platform.wait_until_ready()
         self._helper = self._start_helper()
 
-    def prepare_upgrade(self):
-        self.run("snapshot save backup.tar.gz")
+    def prepare_upgrade(self, backup):
+        self.run(f"snapshot save {backup}")
         install(self._workstation, ROOT)
-        self._workstation.sh("swoosh verify backup.tar.gz && swoosh prepare my-cluster")
+        self._workstation.sh(f"swoosh verify {backup} && swoosh prepare my-cluster")
         self._platform.version = ROOT
+
+    def upgrade_all_nodes_and_go_back(self, release):
+        assert len(self._platform.apply()) == 3
+        assert self.list_versions() == [VERSION] * 3
+        self._workstation.sh("swoosh prepare my-cluster --allow-downgrade")
+        install(self._workstation, release)
+        self._workstation.sh("swoosh prepare my-cluster")
+        self._platform.version = release
+        assert len(self._platform.apply()) == 3
+        assert "Next: nothing" in self.run("upgrade check")
 
     def upgrade_two_nodes(self):
         self._platform.apply("node-1")
@@ -276,12 +337,14 @@ class Brief:
         (self._runner.home / "may-finish").touch()
 
 
-def test_no_step_is_lost_and_nothing_is_doubled(platform, release, machine, start):
+def test_no_step_is_lost_and_nothing_is_doubled(platform, release, machine, start, tmp_path):
     operator = Operator(platform, machine("workstation"), start)
     operator.deploy(release)
     old, _, _ = operator.list_versions()
     operator.run(f"""propose PROJECT_CREATED --project {LEDGER} --inputs '{{"brief": "b"}}'""")
-    writer = Writer(operator.url, Key.load(platform.path / "keys/admin.pem"))
+    key = Key.load(platform.path / "keys/admin.pem")
+    writer = Writer(operator.url, key)
+    callers = ChaosCallers(operator, open_platform_directory(platform.path).cluster_id, key, tmp_path / "history.jsonl")
 
     brief = Brief(operator, machine("runner-1", work=WORK), release)
     atlas = brief.atlas
@@ -291,9 +354,12 @@ def test_no_step_is_lost_and_nothing_is_doubled(platform, release, machine, star
     atlas.comment("ada", brief.issue, "/swoosh accept")
     coast = brief.wait_for_pull(0)
     brief.wait_for_runs("rivers", 1)
-    operator.prepare_upgrade()
+    operator.prepare_upgrade("first.tar.gz")
 
-    with writer.writing():
+    with writer.writing(), callers.calling():
+        operator.upgrade_all_nodes_and_go_back(release)
+        assert operator.list_versions() == [old] * 3
+        operator.prepare_upgrade("second.tar.gz")
         operator.upgrade_two_nodes()
         atlas.review("ada", coast, "request_changes", "Add the islands")
         brief.wait_for_comment(coast, "reply")
@@ -317,6 +383,7 @@ def test_no_step_is_lost_and_nothing_is_doubled(platform, release, machine, star
     for url in operator.node_urls:
         writer.wait_until_stored(url)
         assert asyncio.run(writer.list_stored(url)) == writer.list_acknowledged()
+    asyncio.run(callers.assert_nothing_is_lost())
 
     pulls = atlas.pulls()
     assert [pull["title"] for pull in pulls] == list(TASKS)
