@@ -108,13 +108,8 @@ def _list_process_parents() -> Iterator[tuple[int, int, int]]:
     import psutil
 
     for pid in filter(None, psutil.pids()):
-        with suppress(OSError, ValueError, psutil.Error):  # it has ended
-            if IS_LINUX:
-                with open(f"{_PROC}/{pid}/stat", "rb", buffering=0) as file:
-                    _, parent, _, session, _ = file.read(1_024).rpartition(b")")[2].split(maxsplit=4)
-                yield pid, int(parent), int(session)
-            else:
-                yield pid, psutil.Process(pid).ppid(), os.getsid(pid)
+        with suppress(OSError, psutil.Error):  # it has ended
+            yield pid, psutil.Process(pid).ppid(), os.getsid(pid)
 
 
 def _measure_process_memory(pid: int) -> ProcessMemoryUsage:
@@ -337,18 +332,12 @@ class RunningProcess(NamedTuple):
 def list_processes() -> Iterator[RunningProcess]:
     """Yield the running processes that this user may inspect.
 
-    On Linux, read /proc, which is several times quicker than psutil.
+    ``psutil.process_iter`` would be quicker, but its cache can skip a process whose id was used before.
     """
-    if IS_LINUX:
-        for name in filter(str.isdecimal, os.listdir(_PROC)):
-            with suppress(OSError):  # it has ended, or belongs to somebody else
-                folder = os.readlink(f"{_PROC}/{name}/cwd").removesuffix(" (deleted)")
-                yield RunningProcess(int(name), os.getsid(int(name)), folder)
-        return
     import psutil
 
     for pid in filter(None, psutil.pids()):  # 0 is the kernel, and means "this process" to getsid
-        with suppress(OSError, psutil.Error):
+        with suppress(OSError, psutil.Error):  # it has ended, or belongs to somebody else
             if folder := psutil.Process(pid).cwd():
                 yield RunningProcess(pid, os.getsid(pid), folder)
 
