@@ -13,7 +13,6 @@ import mmap
 import os
 import re
 import resource
-import shutil
 import signal
 import sys
 import threading
@@ -32,7 +31,6 @@ _PROC = Path("/proc")
 _CGROUPS = Path("/sys/fs/cgroup")
 _PR_SET_PDEATHSIG = 1
 _PR_SET_DUMPABLE = 4
-_FICLONE_IOCTL = 0x40049409
 _PARENT_POLL_SECONDS = 0.1
 _TCP_TABLE_READ_ATTEMPTS = 3
 _TcpEndpoint = tuple[str, int]
@@ -175,33 +173,12 @@ def start_disk_writeback(file: IO[str]) -> None:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-def copy_file(origin: Path, target: Path) -> None:
-    """Copy the content of the file ``origin`` to the new file ``target``.
-
-    The two files share their blocks if the file system supports that.
-    """
-    if not _try_clone_file(origin, target):
-        shutil.copyfile(origin, target)
-
-
 def get_copy_tree_command() -> tuple[str, ...]:
     """Return the start of the command that copies a folder with its links, modes and times.
 
     The copy shares blocks with the original if the file system supports that.
     """
     return ("cp", "-a", "--reflink=auto") if IS_LINUX else ("cp", "-pRPc")
-
-
-def _try_clone_file(origin: Path, target: Path) -> bool:
-    if IS_LINUX:
-        with suppress(OSError), origin.open("rb") as source, target.open("wb") as copy:
-            fcntl.ioctl(copy, _FICLONE_IOCTL, source.fileno())
-            return True
-        return False
-    import ctypes
-
-    clonefile = getattr(ctypes.CDLL(None), "clonefile", None)
-    return clonefile is not None and clonefile(os.fsencode(origin), os.fsencode(target), 0) == 0
 
 
 def punch_hole_in_file(descriptor: int, start: int, end: int) -> bool:

@@ -80,12 +80,6 @@ def test_a_process_is_found_with_its_folder_session_and_variable(each_system, tm
     assert system.read_process_env_variable(child.pid, "MARK") is None
 
 
-def test_a_file_is_copied(each_system, tmp_path):
-    (tmp_path / "a").write_text("content")
-    system.copy_file(tmp_path / "a", tmp_path / "b")
-    assert (tmp_path / "b").read_text() == "content"
-
-
 def test_a_port_is_taken_by_a_listener_only(each_system):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         assert is_port_in_use(listener.getsockname())

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import stat
 from contextlib import suppress
 from pathlib import Path
@@ -30,8 +29,7 @@ def copy_into_workspace(folder: Path, name: str, checkout: Path) -> bool:
     if is_symlink(origin):
         target.symlink_to(_choose_symlink_target(origin, folder, checkout))
         return True
-    system.copy_file(origin, target)
-    shutil.copystat(origin, target)
+    origin.copy(target, preserve_metadata=True)
     return True
 
 
