@@ -58,10 +58,6 @@ def mcp(ctx: click.Context, name: str, labels: tuple[str, ...], listen: str | No
                 _run_http_server(listen, labels, other_users=other_users) if listen else _run_stdio_server(name, labels)
             )
         )
-    except ModuleNotFoundError as error:
-        exit_with_error(
-            f"the package {error.name} is missing from this installation; install SWOOSH again with pip, pipx or uv"
-        )
     except (OSError, ValueError) as error:
         exit_with_error(str(error))
 

@@ -17,7 +17,7 @@ class PipeTransport:
 
     def __init__(self) -> None:
         self.pipes = CommandPipes(self._enqueue_protocol_message)
-        self._incoming: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
+        self._incoming: asyncio.Queue[dict[str, Any]] = asyncio.Queue()
 
     async def send(self, message: dict[str, Any]) -> None:
         """Send one message."""
@@ -25,7 +25,10 @@ class PipeTransport:
 
     async def receive(self) -> dict[str, Any] | None:
         """Return the next message, or None after the last one."""
-        return await self._incoming.get()
+        try:
+            return await self._incoming.get()
+        except asyncio.QueueShutDown:
+            return None
 
     async def close(self) -> None:
         """Close the program's input."""
@@ -33,10 +36,10 @@ class PipeTransport:
 
     def end_incoming_messages(self) -> None:
         """Signal that no more messages will arrive."""
-        self._incoming.put_nowait(None)
+        self._incoming.shutdown()
 
     def _enqueue_protocol_message(self, line: bytes) -> None:
-        with suppress(ValueError, RecursionError):
+        with suppress(ValueError, RecursionError, asyncio.QueueShutDown):
             if isinstance(message := json.loads(line), dict) and "jsonrpc" in message:
                 self._incoming.put_nowait(message)
 
