@@ -16,7 +16,7 @@ from typing import NamedTuple, Protocol
 
 import structlog
 
-from cluster.runtime.durable import DRAFT_SUFFIX
+from cluster.runtime.durable import replace_file_atomically
 
 EVENTS_FILE_NAME = "events.log"
 FILE_BYTES_MAX = 4 << 20
@@ -111,13 +111,9 @@ class DiskEventFile:
             file.write(update.lines)
 
     def _replace(self, update: FileUpdate) -> None:
-        draft = self._path.with_name(self._path.name + DRAFT_SUFFIX)
-        try:
+        with replace_file_atomically(self._path, sync=False) as draft:
             draft.touch(0o600)
             draft.write_bytes(update.header + update.lines)
-            draft.replace(self._path)
-        finally:
-            draft.unlink(missing_ok=True)
 
 
 class MemoryEventFile:

@@ -26,6 +26,7 @@ from cluster.helper.content import (
     encode_tree,
     parse_tree_entries,
 )
+from cluster.runtime.durable import replace_file_atomically
 from cluster.runtime.paths import exists, is_dir, is_file
 from swoosh import canonical
 from swoosh.hashing import HASH_PREFIX, compute_file_digest
@@ -161,9 +162,8 @@ def _write_atomically(path: Path, data: bytes) -> None:
     if is_file(path) and path.read_bytes() == data:
         return
     path.parent.mkdir(parents=True, exist_ok=True)
-    part = path.with_name(f"{path.name}.{os.getpid()}.part")
-    part.write_bytes(data)
-    part.replace(path)
+    with replace_file_atomically(path, writer=str(os.getpid()), sync=False) as draft:
+        draft.write_bytes(data)
 
 
 def _read_stored_file(path: Path) -> bytes:

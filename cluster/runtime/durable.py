@@ -16,7 +16,7 @@ DRAFT_SUFFIX = ".draft"
 
 
 @contextmanager
-def replace_file_atomically(path: Path, *, writer: str = "") -> Iterator[Path]:
+def replace_file_atomically(path: Path, *, writer: str = "", sync: bool = True) -> Iterator[Path]:
     """Yield a temporary path to write to.
 
     After the ``with`` block, that file atomically and durably replaces `path`. If the block fails, the temporary file
@@ -24,13 +24,17 @@ def replace_file_atomically(path: Path, *, writer: str = "") -> Iterator[Path]:
 
     After a crash, `path` is either the old or the new file, and never a partial file. If several writers may write the
     file at once, each must pass its own name as ``writer``. Failures raise OSError.
+
+    Without ``sync``, nothing waits for the disk. Readers still see no partial file, but a power cut may leave one.
     """
     draft = path.with_name(f"{path.name}{writer and '.'}{writer}{DRAFT_SUFFIX}")
     try:
         yield draft
-        open_and_sync_path(draft, system.sync_to_disk)
+        if sync:
+            open_and_sync_path(draft, system.sync_to_disk)
         draft.rename(path)
-        sync_directory(path.parent)
+        if sync:
+            sync_directory(path.parent)
     finally:
         draft.unlink(missing_ok=True)
 

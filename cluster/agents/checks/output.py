@@ -15,8 +15,10 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryFile
 
 from cluster.local_cluster.home import RepositoryHome
+from cluster.runtime.durable import replace_file_atomically
 from swoosh.hashing import compute_file_digest
 
 FILES_MAX = 500
@@ -47,8 +49,8 @@ def store_check_output(home: RepositoryHome, parts: Mapping[Path, str], *, faile
     Raises:
         OSError: the file cannot be written.
     """
-    draft = Path(f"{next(iter(parts))}.joined")
-    with draft.open("w+b") as joined:
+    first_part = next(iter(parts))
+    with TemporaryFile(dir=first_part.parent) as joined:
         for path, command in parts.items():
             joined.write(f"$ {command}\n".encode())
             with path.open("rb") as part:
@@ -59,10 +61,12 @@ def store_check_output(home: RepositoryHome, parts: Mapping[Path, str], *, faile
                 joined.write(b"\n")
         joined.seek(0)
         output = compute_file_digest(iter(partial(joined.read, _CHUNK_BYTES), b""))
-    file = get_check_output_path(home, output)
-    if failed:
-        file.with_suffix(_FAILED).touch()
-    draft.replace(file)
+        file = get_check_output_path(home, output)
+        if failed:
+            file.with_suffix(_FAILED).touch()
+        joined.seek(0)
+        with replace_file_atomically(file, writer=first_part.name, sync=False) as draft, draft.open("wb") as copy:
+            shutil.copyfileobj(joined, copy)
     _delete_old_outputs(get_check_output_folder(home))
     return output
 

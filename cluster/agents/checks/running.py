@@ -32,6 +32,7 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.git.errors import RepositoryError
 from cluster.local_cluster.home import RepositoryHome
+from cluster.runtime.durable import replace_file_atomically
 from swoosh.state import TaskRules
 from swoosh.text import replace_unprintable
 
@@ -176,13 +177,13 @@ async def list_modified_tracked_files(workspace: GitWorkspace) -> tuple[str, ...
 def store_sandbox_mode(home: RepositoryHome, mode: SandboxMode) -> None:
     """Store the sandbox mode of the merge queue's checks, so that workers in other processes can read it."""
     if choose_stricter_sandbox_mode(home, SandboxMode.OFF) is not mode:
-        _replace_file_atomically(home.folder / _SANDBOX_FILE, mode.value)
+        _store_setting(home.folder / _SANDBOX_FILE, mode.value)
 
 
 def store_check_timeout(home: RepositoryHome, seconds: float) -> None:
     """Store how long a check may take, so that agents that work through MCP can read it."""
     if read_check_timeout(home) != seconds:
-        _replace_file_atomically(home.folder / _SECONDS_FILE, str(seconds))
+        _store_setting(home.folder / _SECONDS_FILE, str(seconds))
 
 
 def read_check_timeout(home: RepositoryHome) -> float:
@@ -192,11 +193,10 @@ def read_check_timeout(home: RepositoryHome) -> float:
     return CHECK_SECONDS
 
 
-def _replace_file_atomically(file: Path, text: str) -> None:
+def _store_setting(file: Path, text: str) -> None:
     file.parent.mkdir(mode=0o700, exist_ok=True)  # a helper's new clone does not have the folder yet
-    draft = file.with_suffix(".new")
-    draft.write_text(text)
-    draft.replace(file)
+    with replace_file_atomically(file, sync=False) as draft:
+        draft.write_text(text)
 
 
 def choose_stricter_sandbox_mode(home: RepositoryHome, own: SandboxMode) -> SandboxMode:

@@ -19,6 +19,7 @@ from cluster.local_cluster.connecting import (
 from cluster.local_cluster.files import get_run_record_path, get_up_log_path
 from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.clock import Clock
+from cluster.runtime.durable import replace_file_atomically
 from swoosh.client import Board, ClientError, Policy
 from swoosh.client.task_index import find_changed_tasks
 from swoosh.client.tasks import FullBoardSnapshot
@@ -56,9 +57,8 @@ class RunRecordFile:
             return
         stored, self._stored = self._stored, None  # a failed write may leave half a line, so the next one starts anew
         if stored is None or self._room <= 0 or record.state is not RunState.RUNNING:
-            draft = self._path.with_suffix(".new")
-            self._room = draft.write_bytes(msgspec.json.encode(record)) - FULL_REWRITE_BYTES_MAX
-            draft.replace(self._path)
+            with replace_file_atomically(self._path, sync=False) as draft:
+                self._room = draft.write_bytes(msgspec.json.encode(record)) - FULL_REWRITE_BYTES_MAX
         else:
             changes = replace(record, tasks=find_changed_tasks(stored.tasks, record.tasks))
             with self._path.open("ab") as file:

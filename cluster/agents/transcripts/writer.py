@@ -20,6 +20,7 @@ from cluster.agents.transcripts.entries import TranscriptEntry, TranscriptEntryK
 from cluster.agents.transcripts.files import get_entries_file_path
 from cluster.common.text import sanitize_text, to_one_line
 from cluster.runtime.clock import Clock, TimerHandle
+from cluster.runtime.durable import replace_file_atomically
 
 ENTRY_TEXT_CHARS_MAX = 40_000
 """Is the maximum length of a transcript entry's text. Of a longer text, only the beginning and the end are kept."""
@@ -271,17 +272,9 @@ class TranscriptWriter:
             first = file.readline()
             file.seek(-END_BYTES, os.SEEK_END)
             end = file.read().partition(b"\n")[2]
-        draft = self._path.with_suffix(".new")
-        try:
-            draft.write_bytes(
-                first
-                + msgspec.json.encode(TranscriptEntry(TranscriptEntryKind.NOTE, self._get_now_ms(), _TRUNCATION_NOTE))
-                + b"\n"
-                + end
-            )
-            draft.replace(self._path)
-        finally:
-            draft.unlink(missing_ok=True)
+        note = TranscriptEntry(TranscriptEntryKind.NOTE, self._get_now_ms(), _TRUNCATION_NOTE)
+        with replace_file_atomically(self._path, sync=False) as draft:
+            draft.write_bytes(first + msgspec.json.encode(note) + b"\n" + end)
 
     def _get_now_ms(self) -> int:
         return self._clock.wall_us() // 1_000
