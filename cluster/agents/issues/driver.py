@@ -39,6 +39,7 @@ from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.common.text import format_name_list
 from cluster.git.errors import RepositoryError
 from cluster.network.repositories import normalize_repository_address
+from cluster.runtime.backoff import ExponentialBackoff
 from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, ClientError, Refused, Unknown
@@ -72,6 +73,7 @@ class _IssueFailure:
     """Records the forge's error with one issue, and when the issue is tried again."""
 
     error: ForgeError
+    backoff: ExponentialBackoff
     seconds: float
     until: float
 
@@ -257,8 +259,9 @@ class IssueSync:
         except ForgeError as error:
             if not before and self._should_report_error(error):
                 self._say(f"issue {issue.number} is left out for now: {error}")
-            seconds = min(2 * before.seconds, RETRY_SECONDS_MAX) if before else RETRY_SECONDS_MIN
-            issue.failures[work.__name__] = _IssueFailure(error, seconds, self._clock.monotonic() + seconds)
+            backoff = before.backoff if before else ExponentialBackoff(RETRY_SECONDS_MIN, RETRY_SECONDS_MAX)
+            seconds = backoff.advance_and_get_pause_seconds()
+            issue.failures[work.__name__] = _IssueFailure(error, backoff, seconds, self._clock.monotonic() + seconds)
             if isinstance(error, ForgeUnusable):  # this issue may be the cause, so the next pass goes on without it
                 raise
         else:

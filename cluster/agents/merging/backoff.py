@@ -6,6 +6,7 @@ from collections.abc import Hashable
 from typing import NamedTuple
 
 from cluster.git.errors import RepositoryError
+from cluster.runtime.backoff import ExponentialBackoff
 from cluster.runtime.clock import Clock
 
 _FIRST_SECONDS = 4.0
@@ -14,7 +15,7 @@ _SECONDS_MAX = 600.0
 
 class _Pause(NamedTuple):
     reason: str
-    seconds: float
+    backoff: ExponentialBackoff
     until: float
 
 
@@ -34,7 +35,7 @@ class RetryBackoff:
         """Begin the next pause, and return the error that delays the work."""
         now = self._clock.monotonic()
         previous = self._pauses.get(key)
-        seconds = min(2 * previous.seconds, _SECONDS_MAX) if previous else _FIRST_SECONDS
+        backoff = previous.backoff if previous else ExponentialBackoff(_FIRST_SECONDS, _SECONDS_MAX)
         self._pauses = {other: each for other, each in self._pauses.items() if now < each.until + _SECONDS_MAX}
-        self._pauses[key] = _Pause(reason, seconds, now + seconds)
+        self._pauses[key] = _Pause(reason, backoff, now + backoff.advance_and_get_pause_seconds())
         return RepositoryError(reason)
