@@ -22,9 +22,9 @@ import swoosh
 from chaos.workload import receipts
 from chaos.workload.solo import Solo, the_chart
 from cluster import config
-from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.webhooks import WEBHOOK_READERS, WebhookReader
 from cluster.agents.plans.reading import parse_plan
+from cluster.agents.policy.lenient_json import LenientJson
 from cluster.agents.policy.plans.model import PlanError
 from cluster.agents.policy.plans.validation import validate_plans
 from cluster.agents.receipts.audit import AuditedHistory, AuditRequirements, audit_history

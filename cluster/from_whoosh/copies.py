@@ -13,8 +13,8 @@ from urllib.parse import unquote
 
 from msgspec.structs import replace
 
-from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
+from cluster.agents.policy.lenient_json import LenientJson
 from cluster.common import lenient
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.event import MirroredEvent

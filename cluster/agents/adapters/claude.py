@@ -36,7 +36,6 @@ from cluster.agents.adapters.events import (
     ToolResult,
     UsageEvent,
 )
-from cluster.agents.adapters.settings import SettingsValue
 from cluster.agents.adapters.structured import (
     AgentEventReader,
     CodingAgent,
@@ -49,6 +48,7 @@ from cluster.agents.adapters.structured import (
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import DISCUSSION_FOLDER, AgentJob, ShellAccess
+from cluster.agents.policy.lenient_json import LenientJson
 from cluster.agents.process import CommandPipes
 from cluster.runtime import system
 from cluster.runtime.user import get_user_home_folder
@@ -285,9 +285,7 @@ class ClaudeConversation(AgentEventReader, Conversation):
                     self._cost = max((dollars_to_micros(float(cost_match[1])) or 0) - (earlier or 0), 0)
             case {"type": "system", "subtype": "background_tasks_changed", "tasks": list(tasks)}:
                 # A delegated agent ends by itself, whereas a shell command may be a server.
-                self._has_delegated_tasks = any(
-                    SettingsValue(each)["task_type"].value != "local_bash" for each in tasks
-                )
+                self._has_delegated_tasks = any(LenientJson(each)["task_type"].value != "local_bash" for each in tasks)
             case {"type": "result"}:
                 self._cost = None
                 self.pipes.close()

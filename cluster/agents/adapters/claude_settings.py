@@ -16,8 +16,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from cluster.agents.adapters.base import BillingAccount
-from cluster.agents.adapters.settings import SettingsValue, add_script_to_command, list_checkout_trust_paths
+from cluster.agents.adapters.settings import (
+    add_script_to_command,
+    list_checkout_trust_paths,
+    parse_settings_argument,
+    read_settings_file,
+)
 from cluster.agents.policy.attempts.permissions import CloudProvider, list_mentioned_clouds
+from cluster.agents.policy.lenient_json import LenientJson
 from cluster.runtime.paths import is_dir
 from cluster.runtime.user import get_user_home_folder
 
@@ -48,12 +54,12 @@ class ClaudeSettings:
         named = os.environ.get("CLAUDE_CONFIG_DIR")
         self._checkout = checkout
         self._folder = Path(named or get_user_home_folder() / ".claude")
-        self._state = SettingsValue.read(Path(named or get_user_home_folder()) / ".claude.json")
-        self._user = SettingsValue.read(self._folder / "settings.json")
-        self._shared = SettingsValue.read(checkout / ".claude" / "settings.json") if checkout else SettingsValue()
-        self._local = SettingsValue.read(checkout / ".claude" / "settings.local.json") if checkout else SettingsValue()
-        flagged = (SettingsValue.parse_or_read(each, checkout or Path()) for each in given)
-        managed = (SettingsValue.read(folder / "managed-settings.json") for folder in _MANAGED_SETTINGS_FOLDERS)
+        self._state = read_settings_file(Path(named or get_user_home_folder()) / ".claude.json")
+        self._user = read_settings_file(self._folder / "settings.json")
+        self._shared = read_settings_file(checkout / ".claude" / "settings.json") if checkout else LenientJson()
+        self._local = read_settings_file(checkout / ".claude" / "settings.local.json") if checkout else LenientJson()
+        flagged = (parse_settings_argument(each, checkout or Path()) for each in given)
+        managed = (read_settings_file(folder / "managed-settings.json") for folder in _MANAGED_SETTINGS_FOLDERS)
         self._all = (self._user, self._shared, self._local, *flagged, *managed)
 
     def list_allow_rules(self, workspace: Path) -> list[str]:
@@ -65,7 +71,7 @@ class ClaudeSettings:
     def list_deny_rules(self, workspace: Path) -> list[str]:
         """Return the rules that deny something or require a person's approval, rewritten to apply in the workspace."""
 
-        def rules(*files: SettingsValue) -> Iterator[str]:
+        def rules(*files: LenientJson) -> Iterator[str]:
             return (rule for file in files for kind in ("deny", "ask") for rule in file["permissions"][kind].as_strings)
 
         moved = [
@@ -93,7 +99,7 @@ class ClaudeSettings:
 
         That section lists everything that the user has ever allowed permanently.
         """
-        rest = {name: value for name, value in self._local.as_mapping.items() if name != "permissions"}
+        rest = {name: value for name, value in self._local.as_dict.items() if name != "permissions"}
         return json.dumps(rest) if self._local["permissions"] else None
 
     @property
@@ -109,13 +115,13 @@ class ClaudeSettings:
         it. Otherwise `claude -p` would prefer that key to the login.
         """
         account = self._detect_payer()
-        if helper := next(filter(None, (file["apiKeyHelper"].as_string for file in reversed(self._all))), None):
+        if helper := next(filter(None, (file["apiKeyHelper"].text for file in reversed(self._all))), None):
             clouds = list_mentioned_clouds(add_script_to_command(helper, self._checkout or Path()))
             return replace(account, clouds=(*account.clouds, *clouds), is_external=True)
         return account
 
     def _detect_payer(self) -> BillingAccount:
-        configured = {name: str(value) for file in self._all for name, value in file["env"].as_mapping.items()}
+        configured = {name: str(value) for file in self._all for name, value in file["env"].as_dict.items()}
         variables = {**os.environ, **configured}
         for name, cloud in _CLOUDS_BY_VARIABLE.items():
             if variables.get(name, "").lower() in ("1", "true", "yes", "on"):
@@ -145,10 +151,10 @@ class ClaudeSettings:
         )
 
     def _describe_login(self) -> str | None:
-        plan = SettingsValue.read(self._folder / ".credentials.json")["claudeAiOauth"]
-        who = f" ({address})" if (address := self._state["oauthAccount"]["emailAddress"].as_string) else ""
+        plan = read_settings_file(self._folder / ".credentials.json")["claudeAiOauth"]
+        who = f" ({address})" if (address := self._state["oauthAccount"]["emailAddress"].text) else ""
         if plan:
-            return f"your {(plan['subscriptionType'].as_string or 'Claude').capitalize()} subscription{who}"
+            return f"your {(plan['subscriptionType'].text or 'Claude').capitalize()} subscription{who}"
         return f"your login{who}" if who or self._state["primaryApiKey"] else None
 
     def _list_project_permission_entries(self, kind: str) -> list[str]:

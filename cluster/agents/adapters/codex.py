@@ -38,7 +38,7 @@ from cluster.agents.adapters.events import (
     ToolResult,
     UsageEvent,
 )
-from cluster.agents.adapters.settings import SettingsValue, list_checkout_trust_paths
+from cluster.agents.adapters.settings import list_checkout_trust_paths, read_settings_file
 from cluster.agents.adapters.structured import (
     CodingAgent,
     LoginProbe,
@@ -49,6 +49,7 @@ from cluster.agents.adapters.structured import (
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
 from cluster.agents.interfaces import AgentJob, ShellAccess
 from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG, CloudProvider, list_mentioned_clouds
+from cluster.agents.policy.lenient_json import LenientJson
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
 _SANDBOX_BYPASS_FLAGS = ("--dangerously-bypass-approvals-and-sandbox", "--yolo")
@@ -171,8 +172,8 @@ class CodexAdapter(CodingAgent):
             )
         if os.environ.get("CODEX_API_KEY"):
             return BillingAccount("the API key in CODEX_API_KEY")
-        login = SettingsValue.read(self.list_state_paths()[0] / "auth.json")
-        if login["OPENAI_API_KEY"] and login["auth_mode"].as_string != "chatgpt":
+        login = read_settings_file(self.list_state_paths()[0] / "auth.json")
+        if login["OPENAI_API_KEY"] and login["auth_mode"].text != "chatgpt":
             return BillingAccount("the API key that you gave to `codex login`")
         return BillingAccount("your ChatGPT plan") if login["tokens"] else BillingAccount()
 
@@ -216,14 +217,13 @@ class CodexAdapter(CodingAgent):
             *(home / f"{name}.config.toml" for name in self.get_flag_values("--profile", "-p")),
             home / "config.toml",
         ]
-        values = (reduce(SettingsValue.__getitem__, key.split("."), SettingsValue.read(file)).value for file in files)
+        values = (reduce(LenientJson.__getitem__, key.split("."), read_settings_file(file)).value for file in files)
         return self._get_config_override(key) or next((each for each in values if each is not None), None)
 
     def _is_checkout_trusted(self, checkout: Path | None) -> bool:
-        projects = SettingsValue.read(self.list_state_paths()[0] / "config.toml")["projects"]
+        projects = read_settings_file(self.list_state_paths()[0] / "config.toml")["projects"]
         levels = (
-            projects[name]["trust_level"].as_string
-            for name in (list_checkout_trust_paths(checkout) if checkout else ())
+            projects[name]["trust_level"].text for name in (list_checkout_trust_paths(checkout) if checkout else ())
         )
         return next(filter(None, levels), None) == "trusted"
 

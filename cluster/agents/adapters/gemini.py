@@ -31,7 +31,7 @@ from cluster.agents.adapters.events import (
     ToolResult,
     UsageEvent,
 )
-from cluster.agents.adapters.settings import SettingsValue
+from cluster.agents.adapters.settings import read_settings_file
 from cluster.agents.adapters.structured import (
     CodingAgent,
     LoginProbe,
@@ -137,7 +137,7 @@ class GeminiAdapter(CodingAgent):
     def _is_checkout_trusted(self, checkout: Path) -> bool:
         """Return whether the user trusts the checkout. The setting for the nearest enclosing folder decides."""
         file = os.environ.get("GEMINI_CLI_TRUSTED_FOLDERS_PATH") or self.list_state_paths()[0] / "trustedFolders.json"
-        answers = SettingsValue.read(Path(file)).as_mapping.items()
+        answers = read_settings_file(Path(file)).as_dict.items()
         levels = {Path(name).parent if level == "TRUST_PARENT" else Path(name): level for name, level in answers}
         nearest = next((levels[each] for each in (checkout, *checkout.parents) if each in levels), None)
         return nearest in ("TRUST_FOLDER", "TRUST_PARENT")
@@ -149,7 +149,7 @@ class GeminiAdapter(CodingAgent):
         """
         folders = [*([checkout / ".gemini"] if checkout else []), *self.list_state_paths()]
         choices = (
-            SettingsValue.read(each / "settings.json")["security"]["auth"]["selectedType"].as_string for each in folders
+            read_settings_file(each / "settings.json")["security"]["auth"]["selectedType"].text for each in folders
         )
         chosen = next(filter(None, choices), None)
         if chosen == "oauth-personal":

@@ -34,7 +34,7 @@ from cluster.agents.adapters.events import (
     ToolResult,
     UsageEvent,
 )
-from cluster.agents.adapters.settings import SettingsValue
+from cluster.agents.adapters.settings import read_settings_file
 from cluster.agents.adapters.structured import (
     CodingAgent,
     LoginProbe,
@@ -159,7 +159,7 @@ class OpenCodeAdapter(CodingAgent):
             with suppress(OSError):
                 settings += f"\n{file.read_text(errors='replace')}"
         models = [*self.get_flag_values("--model", "-m")[-1:], *_MODEL_PROVIDER_PATTERN.findall(settings)]
-        match SettingsValue.read(state / "model.json").value:
+        match read_settings_file(state / "model.json").value:
             case {"recent": [{"providerID": str(last)}, *_]}:
                 models.append(last)
             case _:

@@ -6,59 +6,31 @@ A missing or malformed file counts as empty, because the agent itself reports su
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 
+from cluster.agents.policy.lenient_json import LenientJson
 from cluster.runtime.paths import is_file
 from swoosh.text import parse_json, parse_toml
 
 _SCRIPT_BYTES_MAX = 64 << 10
 
 
-@dataclass(frozen=True, slots=True)
-class SettingsValue:
-    """Wraps the content of a JSON or TOML file, or one value in it, which may be missing or of any type."""
+def read_settings_file(file: Path) -> LenientJson:
+    """Parse a JSON or TOML file. Return an empty value if it is missing or malformed."""
+    parse = parse_toml if file.suffix == ".toml" else parse_json
+    try:
+        return LenientJson(parse(file.read_text(encoding="utf-8-sig")))
+    except OSError, ValueError:
+        return LenientJson()
 
-    value: object = None
 
-    @classmethod
-    def read(cls, file: Path) -> SettingsValue:
-        """Parse a whole file. Return an empty value if it is missing or malformed."""
-        try:
-            return cls((parse_toml if file.suffix == ".toml" else parse_json)(file.read_text(encoding="utf-8-sig")))
-        except OSError, ValueError:
-            return cls()
-
-    @classmethod
-    def parse_or_read(cls, argument: str, folder: Path) -> SettingsValue:
-        """Parse the value of a flag that is either JSON, or the name of a file relative to ``folder``."""
-        try:
-            return cls(parse_json(argument))
-        except ValueError:
-            return cls.read(folder / os.path.expanduser(argument))
-
-    def __getitem__(self, key: str) -> SettingsValue:
-        return SettingsValue(self.as_mapping.get(key))
-
-    def __bool__(self) -> bool:
-        return bool(self.value)
-
-    @property
-    def as_mapping(self) -> Mapping[str, object]:
-        """Return the value if it is a mapping, and otherwise an empty mapping."""
-        return self.value if isinstance(self.value, dict) else {}
-
-    @property
-    def as_string(self) -> str | None:
-        """Return the value if it is a string, and otherwise None."""
-        return self.value if isinstance(self.value, str) else None
-
-    @property
-    def as_strings(self) -> list[str]:
-        """Return the strings in the value if it is a list, and otherwise an empty list."""
-        return [each for each in self.value if isinstance(each, str)] if isinstance(self.value, list) else []
+def parse_settings_argument(argument: str, folder: Path) -> LenientJson:
+    """Parse the value of a flag that is either JSON, or the name of a file relative to ``folder``."""
+    try:
+        return LenientJson(parse_json(argument))
+    except ValueError:
+        return read_settings_file(folder / os.path.expanduser(argument))
 
 
 def list_checkout_trust_paths(checkout: Path) -> list[str]:

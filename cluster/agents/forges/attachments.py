@@ -12,7 +12,6 @@ from email.message import Message
 from html import unescape
 from urllib.parse import quote, urljoin
 
-from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.http import ForgeHttpClient
 from cluster.agents.forges.interface import AttachmentStorage, ForgeAddress, ForgeError
 from cluster.agents.forges.policy.attachments import (
@@ -23,6 +22,7 @@ from cluster.agents.forges.policy.attachments import (
     is_safe_file_name,
     is_storage_url,
 )
+from cluster.agents.policy.lenient_json import LenientJson
 from swoosh.client.transport import HttpReply
 
 _REDIRECTS_MAX = 3

@@ -6,8 +6,8 @@ import math
 from contextlib import suppress
 from email.utils import parsedate_to_datetime
 
-from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.interface import ForgeUnusable
+from cluster.agents.policy.lenient_json import LenientJson
 from cluster.runtime.clock import Clock
 from swoosh.client.retry import parse_retry_after
 from swoosh.client.transport import HttpReply

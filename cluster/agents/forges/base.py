@@ -7,7 +7,6 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterable
 from typing import ClassVar
 
-from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
 from cluster.agents.forges.http import ForgeHttpClient, LocationCheck, RequestRejected
 from cluster.agents.forges.interface import (
     TITLE_CHARS_MAX,
@@ -27,6 +26,7 @@ from cluster.agents.forges.policy.items import (
     RepositoryLocation,
     ReviewComment,
 )
+from cluster.agents.policy.lenient_json import GHOST_LOGIN, LenientJson
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind, PullState
 

@@ -13,8 +13,8 @@ from typing import ClassVar, Protocol
 from urllib.parse import quote
 
 from cluster.agents.forges.base import ForgeClient
-from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.http import ForgeHttpConventions
+from cluster.agents.policy.lenient_json import LenientJson
 from swoosh.state import ForgeKind
 
 

@@ -17,7 +17,6 @@ from cluster.agents.forges.base import (
     is_same_second_or_later,
     parse_item_number,
 )
-from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
 from cluster.agents.forges.forge_type import ForgeType
 from cluster.agents.forges.github_style import (
     GitHubStyleClient,
@@ -43,6 +42,7 @@ from cluster.agents.forges.policy.items import (
     ReviewComment,
     ReviewKind,
 )
+from cluster.agents.policy.lenient_json import GHOST_LOGIN, LenientJson
 from swoosh.state import ForgeKind, PullState
 
 _WRITE_PERMISSION_NAMES = ("write", "admin", "owner")

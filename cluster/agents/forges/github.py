@@ -21,7 +21,6 @@ from cluster.agents.forges.base import (
     is_same_second_or_later,
     parse_item_number,
 )
-from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
 from cluster.agents.forges.forge_type import ForgeType, RunForgeProgram
 from cluster.agents.forges.github_checks import GitHubCheckReader
 from cluster.agents.forges.github_style import GitHubStyleClient, extract_quoted_lines, parse_comment
@@ -43,6 +42,7 @@ from cluster.agents.forges.policy.items import (
     ReviewComment,
     ReviewKind,
 )
+from cluster.agents.policy.lenient_json import GHOST_LOGIN, LenientJson
 from cluster.common.text import to_short_line
 from swoosh import limits
 from swoosh.state import ForgeKind

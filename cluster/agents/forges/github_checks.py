@@ -12,10 +12,10 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.http import ForgeHttpClient
 from cluster.agents.forges.interface import ForgeItemNotFound, TokenLacksPermission
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, JobMayFail
+from cluster.agents.policy.lenient_json import LenientJson
 
 _CHECK_STATES_BY_CONCLUSION = {
     "": ForgeCheckState.PENDING,

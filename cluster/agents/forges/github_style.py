@@ -7,7 +7,6 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 
 from cluster.agents.forges.base import ForgeClient, parse_item_number
-from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
 from cluster.agents.forges.http import Query
 from cluster.agents.forges.interface import ForgeItemNotFound
 from cluster.agents.forges.policy.items import (
@@ -19,6 +18,7 @@ from cluster.agents.forges.policy.items import (
     ForgeRepository,
 )
 from cluster.agents.forges.policy.job_logs import extract_failed_steps
+from cluster.agents.policy.lenient_json import GHOST_LOGIN, LenientJson
 from swoosh.state import PullState
 
 _CHECK_STATES_BY_STATUS = {

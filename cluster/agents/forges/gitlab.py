@@ -21,7 +21,6 @@ from cluster.agents.forges.base import (
     is_same_second_or_later,
     parse_item_number,
 )
-from cluster.agents.forges.documents import GHOST_LOGIN, LenientJson
 from cluster.agents.forges.forge_type import ForgeType, RunForgeProgram
 from cluster.agents.forges.gitlab_checks import GitLabCheckReader
 from cluster.agents.forges.http import ForgeHttpClient, ForgeHttpConventions, Query, RequestRejected
@@ -43,6 +42,7 @@ from cluster.agents.forges.policy.items import (
     ReviewKind,
 )
 from cluster.agents.forges.policy.job_logs import extract_failed_gitlab_job_log
+from cluster.agents.policy.lenient_json import GHOST_LOGIN, LenientJson
 from cluster.runtime.clock import Clock
 from swoosh.state import ForgeKind, PullState
 

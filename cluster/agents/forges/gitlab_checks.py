@@ -7,10 +7,10 @@ from contextlib import suppress
 from urllib.parse import quote
 
 from cluster.agents.forges.base import WRITE_ACCESS_CACHE_SECONDS
-from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.http import ForgeHttpClient
 from cluster.agents.forges.interface import ForgeAddress, ForgeItemNotFound, TokenLacksPermission
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, JobMayFail
+from cluster.agents.policy.lenient_json import LenientJson
 from cluster.runtime.clock import Clock
 
 _CHECK_STATES_BY_STATUS = {

@@ -24,7 +24,6 @@ from cluster.agents.forges.backoff import (
     read_date_header_ms,
     read_retry_delay_seconds,
 )
-from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.interface import (
     ForgeAddress,
     ForgeError,
@@ -33,6 +32,7 @@ from cluster.agents.forges.interface import (
     TokenRefused,
 )
 from cluster.agents.forges.transport import ForgeRequest, NoForgeResponse, SendRequest
+from cluster.agents.policy.lenient_json import LenientJson
 from cluster.common.text import to_short_line
 from cluster.runtime.clock import Clock
 from swoosh.client.transport import HttpReply

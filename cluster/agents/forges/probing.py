@@ -5,11 +5,11 @@ from __future__ import annotations
 from cluster.agents.forges import transport
 from cluster.agents.forges.address import derive_forge_address, parse_remote_url
 from cluster.agents.forges.backoff import BACKOFF_SECONDS
-from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.http import DEFAULT_REQUEST_HEADERS
 from cluster.agents.forges.interface import ForgeAddress, ForgeUnusable
 from cluster.agents.forges.registry import FORGES
 from cluster.agents.forges.transport import ForgeRequest, NoForgeResponse, SendRequest
+from cluster.agents.policy.lenient_json import LenientJson
 from swoosh.state import ForgeKind
 
 

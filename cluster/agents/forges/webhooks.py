@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar, NamedTuple
 
-from cluster.agents.forges.documents import LenientJson
+from cluster.agents.policy.lenient_json import LenientJson
 from cluster.security.webhook_seals import (
     HexSignatureVerifier,
     SharedTokenVerifier,

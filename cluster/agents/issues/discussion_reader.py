@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from cluster.agents.forges.documents import GHOST_LOGIN
 from cluster.agents.forges.interface import Forge, ForgeError, ForgeItemNotFound
 from cluster.agents.forges.policy.attachments import DownloadFailure, locate_attachment
 from cluster.agents.forges.policy.items import ForgeIssue, ForgeRepository
@@ -12,6 +11,7 @@ from cluster.agents.forges.policy.material import Omission, OmissionCause
 from cluster.agents.forges.policy.quotations import QuotableText, list_copied_texts
 from cluster.agents.issues.policy.discussion import LINKED_ISSUES_MAX, Discussion, DiscussionSelector
 from cluster.agents.issues.policy.issue_thread import CollaboratorAction, IssueThread, PassedText, list_linked_issues
+from cluster.agents.policy.lenient_json import GHOST_LOGIN
 
 _LinkedIssue = tuple[IssueThread, PassedText | OmissionCause] | OmissionCause
 

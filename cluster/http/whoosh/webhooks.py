@@ -28,7 +28,6 @@ from weakref import WeakValueDictionary
 import structlog
 from aiohttp import web
 
-from cluster.agents.forges.documents import LenientJson
 from cluster.agents.forges.policy.trust import TextTrust, decide_agent_text
 from cluster.agents.forges.webhooks import WEBHOOK_READERS, IssueEvent
 from cluster.agents.issues.policy.issue_tasks import (
@@ -42,6 +41,7 @@ from cluster.agents.issues.policy.issue_tasks import (
     hash_title_and_text,
 )
 from cluster.agents.policy.issue_notes import IssueNoteTopic, read_latest_issue_note
+from cluster.agents.policy.lenient_json import LenientJson
 from cluster.common import derived_ids, lenient
 from cluster.common.received_text import sanitize_text
 from cluster.http import responses

@@ -8,7 +8,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.agents.forges.address import derive_forge_address
-from cluster.agents.forges.documents import GHOST_LOGIN
 from cluster.agents.forges.policy.polling import WRITES_AT_ONCE
 from cluster.agents.forges.registry import create_forge_client
 from cluster.agents.interfaces import RemoteUnavailable
@@ -17,6 +16,7 @@ from cluster.agents.issues.policy.issue_tasks import CLOSED, REOPENED
 from cluster.agents.issues.policy.task_comments import COMMENT_BACKLOG_MAX
 from cluster.agents.issues.reader import IssueReader
 from cluster.agents.policy.inert_text import ZERO_WIDTH_SPACE
+from cluster.agents.policy.lenient_json import GHOST_LOGIN
 from cluster.http.whoosh import issues
 from swoosh import limits
 from swoosh.state import MergeQueue, Runner, RunnerProblem, Runners

@@ -1,7 +1,7 @@
-"""Reads a forge's JSON leniently: a field that is missing, null or of the wrong type is empty, and never an error.
+"""Reads other programs' JSON leniently: a missing, null or wrongly typed field is empty, and never an error.
 
 Forges deviate from their own documentation, for example after a user or a branch was deleted. One such item must not
-make a whole list fail.
+make a whole list fail. The settings of coding agents are written by hand, and may hold anything.
 """
 
 from __future__ import annotations
