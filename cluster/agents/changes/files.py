@@ -7,6 +7,8 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
+from humanize import naturalsize
+
 from cluster.agents.changes.comparison import WorkComparison
 from cluster.agents.changes.entries import (
     EXECUTABLE,
@@ -121,7 +123,7 @@ async def read_changed_files(git: Git, comparison: WorkComparison) -> list[Chang
         if entry.blob_ids[0] == entry.blob_ids[1]:
             fold = None
         elif fold:
-            notes.append(" → ".join(_format_byte_size(real_sizes[blob]) for blob in blobs))
+            notes.append(" → ".join(naturalsize(real_sizes[blob]) for blob in blobs))
         files.append(ChangedFile(entry, counts, tuple(notes), fold, size))
     return sorted(files, key=lambda each: each.entry.path.rpartition("/")[0].split("/"))
 
@@ -164,13 +166,6 @@ def _describe_metadata_changes(entry: DiffEntry, size: int) -> Iterator[str]:
 
 def _describe_file_type(version: FileVersion | None) -> str | None:
     return _MODE_DESCRIPTIONS.get(version.mode, "a file") if version else None
-
-
-def _format_byte_size(size: int) -> str:
-    for unit, name in ((10**9, "GB"), (10**6, "MB"), (10**3, "kB")):
-        if size >= unit:
-            return f"{size / unit:.1f} {name}"
-    return "1 byte" if size == 1 else f"{size} bytes"
 
 
 async def _read_blob_sizes(git: Git, blobs: Collection[str]) -> dict[str, int]:

@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
+from humanize import naturalsize
+
 from cluster.agents.adapters.registry import ADAPTERS_BY_NAME, create_adapter
 from cluster.agents.adapters.structured import CodingAgent
 from cluster.agents.interfaces import SandboxMode
@@ -308,7 +310,7 @@ def _check_machine_resources(folder: Path) -> Iterator[DoctorFinding]:
     if why := resources.describe_disk_shortage([folder, get_user_home_folder()]):
         yield DoctorFinding("resources", DoctorSeverity.PROBLEM, why)
     elif (available := system.measure_available_memory()) < memory.DEFAULT_ATTEMPT_BYTES:
-        text = f"only {memory.format_memory_size(available)} of memory are free, so agents may have to take turns"
+        text = f"only {naturalsize(available)} of memory are free, so agents may have to take turns"
         yield DoctorFinding("resources", DoctorSeverity.WARNING, f"{text}; close other programs")
     else:
         yield DoctorFinding("resources", DoctorSeverity.OK, "there is enough disk space and memory to start")

@@ -13,6 +13,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import tomlkit
+
 from cluster.agents.adapters.registry import MCP_CLIENTS
 from cluster.runtime.paths import exists
 
@@ -53,7 +55,7 @@ def plan_mcp_install_changes(top: Path, name: str, program: str) -> Iterator[Ins
     existing = _read_text_or_empty(path)
     is_toml = path.suffix == ".toml"
     added = (
-        _format_server_as_toml_table(agent.servers, server)
+        tomlkit.dumps({agent.servers: {SERVER: server}})
         if is_toml
         else _insert_json_server("{}\n", agent.servers, server)
     )
@@ -86,15 +88,6 @@ def _detect_line_ending(text: str) -> str:
 def _append_paragraph(text: str, added: str) -> str:
     """Append ``added`` to the text after a blank line, using the text's own line endings."""
     return text + (f"\n{added}" if text else added).replace("\n", _detect_line_ending(text))
-
-
-def _format_server_as_toml_table(servers: str, server: Mapping[str, Any]) -> str:
-    """Format the MCP server's entry as a TOML table.
-
-    The values are written as JSON, which has the same syntax as TOML for these values.
-    """
-    lines = (f"{key} = {json.dumps(value, ensure_ascii=False)}\n" for key, value in server.items())
-    return f"[{servers}.{SERVER}]\n{''.join(lines)}"
 
 
 def _insert_json_server(text: str, servers: str, server: Mapping[str, Any]) -> str:

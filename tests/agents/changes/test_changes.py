@@ -190,22 +190,22 @@ async def test_each_kind_of_file_says_what_happened_to_it(tmp_path):
 
     shown = await project.shown(submitted(commit))
     assert {name: (each.status, each.counts, each.fold, *each.notes) for name, each in shown.files.items()} == {
-        "api.py": ("added", (1, 0), DiffCollapseReason.GENERATED, "2 bytes"),
+        "api.py": ("added", (1, 0), DiffCollapseReason.GENERATED, "2 Bytes"),
         "app.js": ("added", (1, 0), DiffCollapseReason.MINIFIED, "12.0 kB"),
         "empty": ("added", (0, 0), None, "Empty file"),
-        "film": ("modified", (2, 2), DiffCollapseReason.LFS, "5 bytes → 3.5 MB"),
+        "film": ("modified", (2, 2), DiffCollapseReason.LFS, "5 Bytes → 3.5 MB"),
         "gone": ("deleted", (0, 1), None),
         "link": ("modified", (1, 1), None, "Was a file, is now a symbolic link"),
-        "logo.png": ("modified", None, DiffCollapseReason.BINARY, "2 bytes → 2.0 kB"),
+        "logo.png": ("modified", None, DiffCollapseReason.BINARY, "2 Bytes → 2.0 kB"),
         "new.txt": ("renamed", (1, 1), None),
         "own.lock": ("added", (1, 0), None),
         "rows": ("added", (10_001, 0), DiffCollapseReason.LARGE, "20.0 kB"),
         "run": ("modified", (0, 0), None, "Now executable", "Same content"),
-        "uv.lock": ("added", (1, 0), DiffCollapseReason.LOCK_FILE, "2 bytes"),
+        "uv.lock": ("added", (1, 0), DiffCollapseReason.LOCK_FILE, "2 Bytes"),
     }
     assert shown.lines["link"] == ["-text", "+../outside"] and shown.lines["logo.png"][0] == "-<NUL><U+0001>"
     lines = [" ".join(line.split()) for line in format_diffstat(list(shown.files.values()), colour=False).splitlines()]
-    assert {"old.txt => new.txt | 2 +-", "logo.png | Bin (2 bytes → 2.0 kB)"} < set(lines)
+    assert {"old.txt => new.txt | 2 +-", "logo.png | Bin (2 Bytes → 2.0 kB)"} < set(lines)
 
 
 async def test_odd_names_and_content_are_spelled_out_and_the_patch_still_applies(project):

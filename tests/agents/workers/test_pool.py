@@ -47,7 +47,7 @@ async def test_agents_wait_for_memory_and_a_review_goes_first(tmp_path):
         await until(lambda: first.got)
         async with running([second, judge]):
             await until(lambda: first.pool.queued == set(AttemptRole))
-            assert len(said) == 1 and "waits for memory: an attempt may take 2 GB, 1 is running" in said[0]
+            assert len(said) == 1 and "waits for memory: an attempt may take 2.0 GB, 1 is running" in said[0]
             first.got = None
             first.release.set()
             first.release.clear()  # otherwise it would finish its next task at once, again and again

@@ -125,7 +125,7 @@ async def test_hostile_text_stays_inert_and_special_files_are_explained(up, page
     hostile = card(page, '<b onmouseover="window.pwned=1"><LF><U+202E>.html')
     await expect(hostile.locator("code")).to_have_text([MARKUP, "<ESC>[2J<U+202E>evilNo newline at end of file"])
     await expect(card(page, "moved/notes.txt")).to_contain_text("notes.txt → moved/notes.txtrenamed")
-    await expect(card(page, "logo.png")).to_contain_text("This is a binary file.4 bytes → 5 bytes")
+    await expect(card(page, "logo.png")).to_contain_text("This is a binary file.4 Bytes → 5 Bytes")
     await card(page, "logo.png").get_by_role("button", name="Show as text").click()
     await expect(line(page, "<NUL>new!")).to_be_visible()
     await expect(card(page, "uv.lock")).to_contain_text("This is a lock file.")

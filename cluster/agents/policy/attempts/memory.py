@@ -10,6 +10,8 @@ import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from humanize import naturalsize
+
 MB = 10**6
 GB = 10**9
 DEFAULT_ATTEMPT_BYTES = 2 * GB
@@ -52,13 +54,11 @@ def explain_memory_shortage(
     if not running:
         return None
     others = f"{len(running)} {'is' if len(running) == 1 else 'are'} running"
-    fact = f"an attempt may take {format_memory_size(needed)}, {others}"
+    fact = f"an attempt may take {naturalsize(needed)}, {others}"
     if limit is not None and needed + sum(each.expected for each in running) > limit:
-        return f"{fact}, and --memory allows {format_memory_size(limit)} in all"
+        return f"{fact}, and --memory allows {naturalsize(limit)} in all"
     left = available - RESERVED_MEMORY_BYTES - sum(max(each.expected - each.used, 0) for each in running)
-    return (
-        f"{fact}, and this machine has {format_memory_size(max(left, 0))} left for another" if needed > left else None
-    )
+    return f"{fact}, and this machine has {naturalsize(max(left, 0))} left for another" if needed > left else None
 
 
 def parse_memory_size(text: str) -> int:
@@ -67,8 +67,3 @@ def parse_memory_size(text: str) -> int:
     if not found or (size := round(float(found[1]) * _BYTES_PER_UNIT[found[2]])) < MB:
         raise ValueError(f"expected a size with its unit, such as 800MB or 16GB, and not {text[:80]!r}")
     return size
-
-
-def format_memory_size(size: int) -> str:
-    """Format a number of bytes for people, such as ``1.5 GB``."""
-    return f"{round(size / GB, 1):g} GB" if size >= GB else f"{round(size / MB)} MB"

@@ -16,6 +16,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
+from humanize import naturalsize
+
 from cluster.agents.policy.ecosystems.files import (
     MANIFEST_FILE_PATTERNS,
     TEST_FILE_PATTERNS,
@@ -334,7 +336,7 @@ def _find_reasons_for_human_approval(changes: Sequence[FileChange], project: Gat
         "it changes protected paths: {}",
     )
     yield from _format_sentence_if_any_paths(
-        (f"{each.path} ({each.size / 1e6:.0f} MB)" for each in changes if adds_very_large_file(each)),
+        (f"{each.path} ({naturalsize(each.size)})" for each in changes if adds_very_large_file(each)),
         "it adds very large files, which would stay in the history for ever: {}",
     )
     for each in changes:

@@ -150,7 +150,7 @@ def test_only_a_file_that_becomes_very_large_is_held():
     (hold,) = apply_gate_rules(
         [FileChange("dump.sql", size=3 * LARGE_FILE_BYTES)], GateProjectFacts()
     ).approval_requirements
-    assert hold.endswith("dump.sql (30 MB)")
+    assert hold.endswith("dump.sql (30.0 MB)")
     assert not apply_gate_rules(
         [edit("dump.sql", size=LARGE_FILE_BYTES + 2, old_size=LARGE_FILE_BYTES + 1)], GateProjectFacts()
     ).approval_requirements
