@@ -169,7 +169,7 @@ class ChaosCallers:
         self._url = operator.url
         self._key = key
         nodes = {f"node-{number}": url for number, url in enumerate(operator.node_urls, 1)}
-        self._cluster = ObservedCluster(cluster_id, nodes, KeyTokens(key))
+        self._cluster = ObservedCluster(cluster_id, nodes, KeyTokens(lambda: key))
         self._journal = HistoryJournal(history)
         self._stopped = Event()
 
