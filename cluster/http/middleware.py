@@ -204,7 +204,7 @@ def add_swoosh_headers(request: web.Request, response: web.StreamResponse) -> No
     if _should_let_caller_go(node.health, request, response):
         response.force_close()
         headers["Connection"] = "close"
-    # A client takes a read that is denied without this header for an older node's, and sends a token without an end.
+    # A client of 0.14.0 sends a token without an end if a read is denied without this header.
     is_read_denied = status in DENIED_STATUSES and request.method == "GET"
     if is_read_denied or context.wants_token:
         headers[TOKEN_SECONDS_HEADER] = str(TOKEN_SECONDS)

@@ -170,7 +170,7 @@ class MessageFilter:
         self._responded_at = now
         report = {
             "type": "next_node_idx",
-            "next_node_idx": self._core.raftCommitIndex + 1,  # leaders of earlier releases may continue from here
+            "next_node_idx": self._core.raftCommitIndex + 1,
             "success": False,
             "reset": False,
             "t": self._core.raftCurrentTerm,

@@ -18,7 +18,7 @@ from swoosh.proposal import parse_proposal
 
 TRACE_PARENT_HEADER = "traceparent"
 FORWARDED_TRACES_PARAMETER = "traces"
-"""A follower sends the headers in this query parameter, which a leader of an earlier release ignores."""
+"""A follower sends the headers in this query parameter."""
 REMEMBERED_MAX = 16_384
 FORWARDED_MAX = 100
 """The headers of this many proposals fit into the request line of one message to the leader."""

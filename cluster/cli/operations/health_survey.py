@@ -21,9 +21,10 @@ from cluster.cli.common.formatting import shorten_hash
 from cluster.cli.common.member_transport import direct_to_node
 from cluster.cli.common.queries import PROJECTS_PER_PAGE
 from cluster.cli.operations.reminders import iter_backup_failure, iter_limit_warnings
-from cluster.common.versions import explain_missed_activation
+from cluster.common.versions import explain_missed_activation, explain_outdated_statechart
 from cluster.node.verdict import WorkVerdict
 from cluster.runtime.clock import SystemClock
+from cluster.runtime.version import VERSION
 from swoosh.client import Client, ClientError, Policy, Rejected, dns
 from swoosh.client.endpoints import describe_other_cluster
 from swoosh.client.local_reads import LoopbackTransport
@@ -205,7 +206,7 @@ class ClusterHealthSurvey:
         yield from iter_backup_failure(self.reports.values())
         yield from iter_limit_warnings(self.reports.values())
         if self._has_outdated_active_chart():
-            yield (
+            yield self.describe_needed_activation() or (
                 "The cluster runs an older statechart than its nodes have, so newer features are off. "
                 "Once you will not go back to an older release, run `swoosh upgrade activate`."
             )
@@ -227,6 +228,12 @@ class ClusterHealthSurvey:
 
         hashes = {report["chart_hash"] for report in self.reports.values() if "empty_disk" not in report}
         return [chart.version for chart in packaged_chart().list_all_charts() if chart.hash in hashes]
+
+    def describe_needed_activation(self) -> str | None:
+        """Return what to do if the nodes run this release under a statechart that is too old for it."""
+        is_upgraded = all(report["version"] == VERSION for report in self.reports.values())
+        reason = next(filter(None, map(explain_outdated_statechart, self.list_active_statecharts())), None)
+        return f"Requests may be refused, because {reason}." if is_upgraded and reason else None
 
     def explain_missed_activation(self) -> str | None:
         """Return what to do if all members answer, run the last release, and have not activated its statechart."""

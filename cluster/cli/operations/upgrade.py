@@ -20,7 +20,6 @@ from cluster.cli.operations.health_survey import (
     fetch_health_of_members,
 )
 from cluster.cli.projects.propose import ProposalToSign, register_proposal_command
-from cluster.common.versions import explain_outdated_statechart
 from cluster.config import packaged_chart
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.version import VERSION
@@ -113,7 +112,7 @@ def describe_next_upgrade_step(found: ClusterHealthSurvey, chart: Chart) -> str:
     lacking = [name for name, said in sorted(found.reports.items()) if said["version"] != VERSION or name not in having]
     if lacking:
         return f"install this version on {lacking[0]} and restart it ({len(lacking)} of {len(found.reports)} lack it)"
-    if any(map(explain_outdated_statechart, found.list_active_statecharts())):
+    if found.describe_needed_activation():
         return f"`swoosh upgrade activate` switches to statechart {chart.version}; until then, requests may be refused"
     if any(said["chart_hash"] != chart.hash for said in found.reports.values()):
         return (

@@ -172,3 +172,13 @@ def test_a_restore_says_that_it_keeps_an_older_statechart(tmp_path: Path) -> Non
     backup = Path(__file__).parents[2] / "released" / "backup-1.tar.gz"
     done = swoosh("init", tmp_path / "c", "--nodes", "1", "--from-snapshot", backup)
     assert done.exit_code == 0 and "older statechart" in done.output and "swoosh upgrade activate" in done.output
+
+
+@pytest.mark.parametrize(
+    ("statechart", "version", "is_urgent"), [(11, VERSION, True), (12, VERSION, False), (11, "0.14.0", False)]
+)
+def test_status_says_if_requests_are_refused_until_the_activation(statechart, version, is_urgent) -> None:
+    reports = {each["node"]: each | {"charts": [NEW]} for each in running(statechart, *[version] * 3)}
+    [warning] = ClusterHealthSurvey(reports, {}).iter_warnings()
+    assert "swoosh upgrade activate" in warning
+    assert warning.startswith("Requests may be refused") is is_urgent
