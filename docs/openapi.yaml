@@ -8014,7 +8014,7 @@ components:
         "body": {"$ref": "#/components/schemas/ToolFactBody"}
 
     CapacityFactBody:
-      description: "Reports how many units are free for the assets of environments. Its subject is the pool's name. Guards read only the pool `default`, for every project. A node may report it, and so may a key with the role `provider:capacity` or `provider:*` that is not limited to projects. The guard `capacity_available` refuses ENVIRONMENT_CAPACITY_ALLOCATED unless an unexpired fact has enough free units. Until a day after `expires_at`, the guard `assets_present_or_unneeded_v2` lets only an operator skip the allocation, by proposing ENVIRONMENT_HEALTHY in the phase ALLOCATE."
+      description: "Reports how many units are free for the assets of environments. Its subject is the pool's name. Guards read only the pool `default`, for every project. A node may report it, and so may a key with the role `provider:capacity` or `provider:*` that is not limited to projects. The guard `capacity_available` refuses ENVIRONMENT_CAPACITY_ALLOCATED unless an unexpired fact has enough free units. Until a day after `expires_at`, the guard `assets_present_or_unneeded` lets only an operator skip the allocation, by proposing ENVIRONMENT_HEALTHY in the phase ALLOCATE."
       type: "object"
       required: ["units_free"]
       properties:

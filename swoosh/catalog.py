@@ -5,14 +5,15 @@ Context. Guards read everything and change nothing. An effect returns new values
 or a clock: the reducer sets those from the chart. ``check_chart_names_registered`` refuses a chart that names a missing
 function.
 
-A function that a released chart names must never change its behaviour, because old log entries are replayed with it. A
-changed rule is a new function, such as ``quorum_certificate_v2``, which a new chart names instead.
+A function that a released chart names must never change its behaviour, because old log entries are replayed with it. To
+change a rule, retire a copy of it with ``@retired("guard", until=12)``. The rule keeps its name, and the version of the
+chart selects the function.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, TypeVar
 
 import msgspec
 
@@ -30,7 +31,7 @@ from swoosh.state import (
 )
 
 if TYPE_CHECKING:
-    from swoosh.chart import Chart, Transition
+    from swoosh.chart import Chart, Transition, TransitionGate
 
 InputsT_co = TypeVar("InputsT_co", covariant=True, default=Any)
 
@@ -149,23 +150,72 @@ Guard = Callable[[Context], Verdict]
 Effect = Callable[[Context], Mapping[str, Any]]
 Choice = Callable[[Context], str]
 Condition = Callable[[Context], bool]
+RuleKind = Literal["guard", "effect", "choice", "condition", "inputs"]
 
-GUARDS: dict[str, Guard] = {}
-EFFECTS: dict[str, Effect] = {}
-CHOICES: dict[str, Choice] = {}
-CONDITIONS: dict[str, Condition] = {}
-INPUTS: dict[str, type[msgspec.Struct]] = {}
+
+class RuleTable[RuleT](dict[str, RuleT]):
+    """Maps the names of today's rules of one kind to their code, and finds the rule that any statechart means."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.retired: dict[str, dict[int, RuleT]] = {}
+        """For each name, the rules by the last statechart version that uses them, in ascending order."""
+
+    def find(self, name: str, chart_version: int) -> RuleT:
+        """Return the rule that the statechart of this version calls ``name``. Raise KeyError if there is none."""
+        if (renaming := _FORMER_NAMES.get(name)) and chart_version <= renaming.until:
+            name = renaming.name
+        if name in self.retired:
+            for until, rule in self.retired[name].items():
+                if chart_version <= until:
+                    return rule
+        return self[name]
+
+    def register(self, rule: Any, until: int | None = None) -> None:
+        """Add a rule under its own name. ``until`` is the last statechart version that uses a retired rule."""
+        name = rule.__name__
+        if until is None:
+            existing = self.setdefault(name, rule)
+        else:
+            versions = {until: rule} | self.retired.get(name, {})
+            self.retired[name] = {version: versions[version] for version in sorted(versions)}
+            existing = versions[until]
+        if existing is not rule:
+            raise ChartError(f"{name} is defined twice")
+
+
+class _Renaming(NamedTuple):
+    """Holds a rule's name today, and the last statechart version that calls the rule by its former name."""
+
+    name: str
+    until: int
+
+
+_FORMER_NAMES: dict[str, _Renaming] = {}
+
+GUARDS: RuleTable[Guard] = RuleTable()
+EFFECTS: RuleTable[Effect] = RuleTable()
+CHOICES: RuleTable[Choice] = RuleTable()
+CONDITIONS: RuleTable[Condition] = RuleTable()
+INPUTS: RuleTable[type[msgspec.Struct]] = RuleTable()
+TABLES: Mapping[str, RuleTable[Any]] = {
+    "guard": GUARDS,
+    "effect": EFFECTS,
+    "choice": CHOICES,
+    "condition": CONDITIONS,
+    "inputs": INPUTS,
+}
 
 
 def guard[GuardT: Guard](function: GuardT) -> GuardT:
     """Register a guard under its own name."""
-    _register_by_name(GUARDS, function)
+    GUARDS.register(function)
     return function
 
 
 def effect[EffectT: Effect](function: EffectT) -> EffectT:
     """Register an effect under its own name. It returns {region attribute: new region value}."""
-    _register_by_name(EFFECTS, function)
+    EFFECTS.register(function)
     return function
 
 
@@ -174,31 +224,51 @@ def choice[ChoiceT: Choice](function: ChoiceT) -> ChoiceT:
 
     The statechart refers to such a function with ``to: {choice: …}``.
     """
-    _register_by_name(CHOICES, function)
+    CHOICES.register(function)
     return function
 
 
 def condition[ConditionT: Condition](function: ConditionT) -> ConditionT:
     """Register a pure function that says whether a proposal passes a closed gate, for the gate's ``except_if``."""
-    _register_by_name(CONDITIONS, function)
+    CONDITIONS.register(function)
     return function
 
 
 def inputs[S: msgspec.Struct](kind: type[S]) -> type[S]:
     """Register the Struct of a transition's inputs under its class name."""
-    _register_by_name(INPUTS, kind)
+    INPUTS.register(kind)
     return kind
 
 
-def _register_by_name(table: dict[str, Any], thing: Any) -> None:
-    if thing.__name__ in table and table[thing.__name__] is not thing:
-        raise ChartError(f"{thing.__name__} is defined twice")
-    table[thing.__name__] = thing
+def retired[RuleT](kind: RuleKind, *, until: int) -> Callable[[RuleT], RuleT]:
+    """Return a decorator that registers a rule under its own name, for the statecharts up to the version ``until``."""
+
+    def register(rule: RuleT) -> RuleT:
+        TABLES[kind].register(rule, until)
+        return rule
+
+    return register
+
+
+def register_former_names(*, until: int, names: Mapping[str, str]) -> None:
+    """Register that statecharts up to the version ``until`` use the keys of ``names`` for the rules in its values."""
+    _FORMER_NAMES.update({former: _Renaming(name, until) for former, name in names.items()})
+
+
+def find_inputs_type(chart: Chart, transition: Transition) -> type[msgspec.Struct]:
+    """Return the Struct of the inputs that ``transition`` takes in ``chart``."""
+    return INPUTS.find(transition.inputs, int(chart.version))
+
+
+def is_exempt(gate: TransitionGate, context: Context) -> bool:
+    """Return whether one of the gate's conditions lets the proposal pass while the gate is closed."""
+    names = gate.exempt_if.get(context.transition.name, ())
+    return any(CONDITIONS.find(name, context.chart_version)(context) for name in names)
 
 
 def run_guard(name: str, context: Context) -> GuardOutcome:
     """Run the guard with this name and return its outcome."""
-    verdict = GUARDS[name](context)
+    verdict = GUARDS.find(name, context.chart_version)(context)
     return GuardOutcome(name, verdict.ok, verdict.reasons, verdict.facts)
 
 
@@ -208,26 +278,22 @@ def check_chart_names_registered(chart: Chart) -> None:
     Raises:
         ChartError: a name is not registered. The message lists all such names.
     """
-    used = chart.collect_rule_names()
     problems: list[str] = []
-    for what, table in (
-        ("guard", GUARDS),
-        ("effect", EFFECTS),
-        ("choice", CHOICES),
-        ("condition", CONDITIONS),
-        ("inputs", INPUTS),
-    ):
-        problems += [
-            f"the chart names {what} {name}, which no code defines" for name in sorted(used[what] - set(table))
-        ]
+    for kind, names in chart.collect_rule_names().items():
+        for name in sorted(names):
+            try:
+                TABLES[kind].find(name, int(chart.version))
+            except KeyError:
+                problems.append(f"the chart names {kind} {name}, which no code defines")
     for transition in () if problems else chart.iter_transitions():
+        inputs_type = find_inputs_type(chart, transition)
         problems += [
             f"{transition.name}: {transition.inputs} has no {path}"
             for path in transition.logged
-            if path.partition(".")[0] not in INPUTS[transition.inputs].__struct_fields__
+            if path.partition(".")[0] not in inputs_type.__struct_fields__
         ]
         if transition.entry is not None:
-            places = (REGION_TYPES[ProjectRegions][transition.region], INPUTS[transition.inputs])
+            places = (REGION_TYPES[ProjectRegions][transition.region], inputs_type)
             problems += [
                 f"{transition.name}: {place.__name__} has no {name}"
                 for place, name in zip(places, transition.entry, strict=True)

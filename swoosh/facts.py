@@ -207,7 +207,7 @@ class CapacityFact(Body, frozen=True):
     and so may a key with the role ``provider:capacity`` or ``provider:*`` that is not limited to projects.
 
     The guard ``capacity_available`` refuses ENVIRONMENT_CAPACITY_ALLOCATED unless an unexpired fact has enough free
-    units. Until a day after ``expires_at``, the guard ``assets_present_or_unneeded_v2`` lets only an operator skip
+    units. Until a day after ``expires_at``, the guard ``assets_present_or_unneeded`` lets only an operator skip
     the allocation, by proposing ENVIRONMENT_HEALTHY in the phase ALLOCATE.
     """
 

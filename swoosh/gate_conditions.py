@@ -53,7 +53,7 @@ def owner_signs(c: Context[HasTask]) -> bool:
 
 
 @condition
-def operator_rejects(c: Context[verdicts.VerdictWithCommands | Approval]) -> bool:
+def operator_rejects(c: Context[verdicts.TaskVerdict | Approval]) -> bool:
     """An operator rejects the work."""
     return signed_by_operator(c) and c.inputs.verdict == verdicts.REJECT
 
@@ -72,7 +72,7 @@ def operator_takes_back(c: Context[HasTask]) -> bool:
 
 
 @condition
-def operator_drops(c: Context[editing.RevisionsWithCommands]) -> bool:
+def operator_drops(c: Context[editing.Revisions]) -> bool:
     """An operator drops every task that the step names."""
     return signed_by_operator(c) and all(each.drop for each in c.inputs.tasks)
 
@@ -81,7 +81,7 @@ def operator_drops(c: Context[editing.RevisionsWithCommands]) -> bool:
 def review_tightens(c: Context[settings.BoardSettings]) -> bool:
     """It changes nothing but to require more approvals, or to allow fewer tries."""
     old = c.regions.tasks.rules
-    new: TaskRules = settings.set_task_rules_v3(c)["tasks"].rules
+    new: TaskRules = settings.set_task_rules(c)["tasks"].rules
     return replace(old, approvals=max(old.approvals, new.approvals), tries=min(old.tries, new.tries)) == new
 
 

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from swoosh import state, windows
-from swoosh.catalog import CONDITIONS, INPUTS, Context, SharedRegistry, run_guard
+from swoosh.catalog import CONDITIONS, Context, SharedRegistry, find_inputs_type, run_guard
 from swoosh.chart import Chart, Transition
 from swoosh.reducer import explain_closed_gate, explain_wrong_phase
 from swoosh.state import Project, ProjectOutline
@@ -83,22 +83,24 @@ def iter_possible_transitions(
     for transition in chart.get_statechart(project.id).transitions.values():
         if getattr(project.regions, transition.region).phase in transition.sources:
             context = _build_preview_context(chart, project, registry, transition, now_us)
-            passable = dict(_iter_passable_holds(transition, project))
+            passable = dict(_iter_passable_holds(transition, project, context.chart_version))
             guards = (_preview_guard(name, context) for name in transition.judged_by if name != "authorised")
             yield PossibleTransition(
                 transition=transition,
-                inputs=INPUTS[transition.inputs].__struct_encode_fields__,
+                inputs=find_inputs_type(chart, transition).__struct_encode_fields__,
                 held=tuple(each for each in holds(transition, project) if each not in passable),
                 guards=(*passable.values(), *guards),
             )
 
 
-def _iter_passable_holds(transition: Transition, project: ProjectOutline) -> Iterator[tuple[str, GuardPreview]]:
+def _iter_passable_holds(
+    transition: Transition, project: ProjectOutline, chart_version: int
+) -> Iterator[tuple[str, GuardPreview]]:
     """Yield the description of each hold that the transition passes under a condition, and a preview that names it."""
     for gate in transition.gates:
         names = gate.exempt_if.get(transition.name)
         if names and (closing := explain_closed_gate(gate.closed_while, project)):
-            conditions = " Or: ".join(CONDITIONS[name].__doc__ or name for name in names)
+            conditions = " Or: ".join(CONDITIONS.find(name, chart_version).__doc__ or name for name in names)
             yield closing, GuardPreview("hold", None, (f"{closing}. This step passes only if: {conditions}",))
 
 
@@ -128,7 +130,7 @@ def would_guards_pass(
     if any(holds(transition, project)):
         return False
     context = Context(*_build_preview_context(chart, project, registry, transition, now_us))._replace(
-        inputs=msgspec.convert(inputs, INPUTS[transition.inputs]), signer=signer, principal=principal
+        inputs=msgspec.convert(inputs, find_inputs_type(chart, transition)), signer=signer, principal=principal
     )
     return all(run_guard(name, context).ok for name in transition.judged_by)
 

@@ -17,7 +17,7 @@ import swoosh.all_rules  # noqa: F401  (registers every guard, effect and input 
 from swoosh import budgets, retry_hints
 from swoosh.board_council import BoardCouncil
 from swoosh.board_waits import BUDGET_STEP, build_board_conditions, count_task_waits, describe_board_waits, is_counted
-from swoosh.catalog import INPUTS, Context, SharedRegistry, run_guard
+from swoosh.catalog import Context, SharedRegistry, find_inputs_type, run_guard
 from swoosh.chart import Chart
 from swoosh.council_description import build_board_council
 from swoosh.council_review import CouncilReview
@@ -491,7 +491,7 @@ class _ProjectWaitReasonFinder:
             transition=transition,
             chart_hash=self._chart.hash,
             chart_version=int(self._chart.version),
-            inputs=msgspec.convert(inputs, INPUTS[transition.inputs]),
+            inputs=msgspec.convert(inputs, find_inputs_type(self._chart, transition)),
             signer="",
             principal="",
             hlc=self._regions.hlc_last.hlc,

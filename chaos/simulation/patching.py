@@ -36,7 +36,7 @@ def substitute(owner: object, name: str, replacement: object) -> None:
 def wrap_rule(name: str, make_patch: Callable[[Any], Any]) -> None:
     """Replace a guard or an effect with ``make_patch(original)``.
 
-    Retired rules keep their names in the catalog, but no simulation would run a bug in them, so they are refused.
+    No simulation would run a bug in a retired rule, so only today's names are accepted.
     """
     if not any(name in (each.effect, *each.judged_by) for each in packaged_chart().iter_transitions()):
         raise LookupError(f"statechart.yaml does not use {name}; plant the bug in the rule that has replaced it")

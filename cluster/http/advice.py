@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from cluster.common.versions import explain_outdated_statechart
 from cluster.node.node import Node
 from swoosh import retry_hints, windows
-from swoosh.catalog import INPUTS
+from swoosh.catalog import find_inputs_type
 from swoosh.chart import Transition
 from swoosh.hashing import HASH_PREFIX
 from swoosh.machine import Machine
@@ -39,7 +39,7 @@ def add_advice(node: Node, answer: Answer) -> Answer:
     if (transition := node.chart.get_statechart(answer.project).find_transition(answer.transition)) is None:
         return answer
     if answer.code == Code.INPUTS_INVALID:
-        shape = format_type_shape(INPUTS[transition.inputs])
+        shape = format_type_shape(find_inputs_type(node.chart, transition))
         return replace(
             answer, advice=f"Send inputs of the shape {shape}. `swoosh transitions {transition.name}` explains them."
         )

@@ -61,7 +61,7 @@ ELECTORS_MIN = 3  # fewer cannot outvote one that is wrong; a one-node cluster h
 
 
 @inputs
-class DescribedProfiles(Inputs, frozen=True):
+class Profiles(Inputs, frozen=True):
     """Lists the roles to fill and the principals who may vote. It also says how many votes it takes, and whether the
     cluster asks agents to claim the roles."""
 
@@ -85,7 +85,7 @@ class DescribedProfiles(Inputs, frozen=True):
 
 
 @inputs
-class RoleClaim(Inputs, frozen=True):
+class SeatClaim(Inputs, frozen=True):
     """Names a role, and the agent that claims it."""
 
     role: str
@@ -99,7 +99,7 @@ class RoleClaim(Inputs, frozen=True):
 
 
 @inputs
-class DatedRoleClaim(RoleClaim, frozen=True):
+class RoleClaim(SeatClaim, frozen=True):
     """Names a role, and the agent that claims it."""
 
     vacated_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)] | None = None
@@ -217,7 +217,7 @@ class Tools(Inputs, frozen=True):
 
 
 class _AnyProfiles(Protocol):
-    """Stands for ``DescribedProfiles`` and its retired versions."""
+    """Stands for ``Profiles`` and its retired versions."""
 
     @property
     def electorate(self) -> Sequence[str]: ...
@@ -245,7 +245,7 @@ def electorate_valid(c: Context[_AnyProfiles]) -> Verdict:
 
 
 @guard
-def role_open(c: Context[RoleClaim]) -> Verdict:
+def role_open(c: Context[SeatClaim]) -> Verdict:
     """Reads the planned and optional roles and the claims; refuses a role that is not listed, or is claimed already."""
     role, council = c.inputs.role, c.regions.council
     if role not in list_claimable_roles(council):
@@ -257,7 +257,7 @@ def role_open(c: Context[RoleClaim]) -> Verdict:
 
 
 @guard
-def role_not_vacated_again(c: Context[DatedRoleClaim]) -> Verdict:
+def role_not_vacated_again(c: Context[RoleClaim]) -> Verdict:
     """Reads when the role last became open; refuses a claim that was decided before that."""
     role = c.inputs.role
     if c.inputs.vacated_ms not in (None, (c.regions.council.vacated_ms or {}).get(role, 0)):
@@ -266,7 +266,7 @@ def role_not_vacated_again(c: Context[DatedRoleClaim]) -> Verdict:
 
 
 @guard
-def agent_welcome(c: Context[RoleClaim]) -> Verdict:
+def agent_welcome(c: Context[SeatClaim]) -> Verdict:
     """Reads the claimant's identity, the claims and the members that were removed; refuses a claimant that is not an
     agent or has another role. If the cluster formed the council, it also refuses a role that was taken from this
     agent."""
@@ -324,7 +324,7 @@ def quorum_certificate(c: Context[QuorumCertificate]) -> Verdict:
 
 
 @effect
-def begin_election_v3(c: Context[DescribedProfiles]) -> Mapping[str, Any]:
+def begin_election(c: Context[Profiles]) -> Mapping[str, Any]:
     """Start a new election of the council with the given roles, electors and threshold.
 
     Agents from which people have taken a role may claim it again, unless a node signs this step by itself. If a node
@@ -348,7 +348,7 @@ def begin_election_v3(c: Context[DescribedProfiles]) -> Mapping[str, Any]:
 
 
 @effect
-def claim_role(c: Context[RoleClaim]) -> Mapping[str, Any]:
+def claim_role(c: Context[SeatClaim]) -> Mapping[str, Any]:
     """Record the claim. It holds until the council is certified or the role is released."""
     claims = {**c.regions.council.claims, c.inputs.role: Claim(c.inputs.agent, c.principal)}
     return {"council": replace(c.regions.council, claims=claims)}
@@ -495,7 +495,7 @@ def operator_or_quorum(c: Context[_HasElection]) -> Verdict:
 
 
 @effect
-def unseat_member_v2(c: Context[Ejection]) -> Mapping[str, Any]:
+def unseat_member(c: Context[Ejection]) -> Mapping[str, Any]:
     """Remove one member from the council, record the removal, and begin a new election.
 
     The other members keep their roles as claims, which the new election must certify again.
@@ -507,7 +507,7 @@ def unseat_member_v2(c: Context[Ejection]) -> Mapping[str, Any]:
 
 
 @effect
-def clear_council_v2(c: Context[ReelectionCall]) -> Mapping[str, Any]:
+def clear_council(c: Context[ReelectionCall]) -> Mapping[str, Any]:
     """Remove all members and claims. If the inputs say so, the cluster stops forming the council by itself."""
     council = _record_vacated_roles(c, _begin_next_election(c.regions.council))
     return {"council": replace(council, formation=None) if c.inputs.end_formation else council}
@@ -567,7 +567,7 @@ def claimant_has_key(c: Context[object]) -> Verdict:
 
 
 @guard
-def seat_vacant(c: Context[RoleClaim]) -> Verdict:
+def seat_vacant(c: Context[SeatClaim]) -> Verdict:
     """Reads the members and which are present; refuses unless the role is open or its member is absent, the claimant
     has no seat, and the nodes elect this council on the board."""
     council, role = build_board_council(c.regions, c.registry, c.now_ms), c.inputs.role
@@ -586,7 +586,7 @@ def seat_vacant(c: Context[RoleClaim]) -> Verdict:
 
 
 @effect
-def claim_seat(c: Context[RoleClaim]) -> Mapping[str, Any]:
+def claim_seat(c: Context[SeatClaim]) -> Mapping[str, Any]:
     """Begin an election in which the signer claims the vacant role, and the other members claim their current roles.
 
     An absent member who is replaced may claim a role again later.

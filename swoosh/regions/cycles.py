@@ -118,7 +118,7 @@ def lock_cycle_plan(c: Context[CyclePlan]) -> Mapping[str, Any]:
 
 
 @guard
-def work_over_v2(c: Context[object]) -> Verdict:
+def work_over(c: Context[object]) -> Verdict:
     """Reads the plan's tasks, the members and the time; refuses before the deadline while a task is running, or an
     available member can claim one, unless the phase holds up other work."""
     council, tasks = _describe_board_council(c), c.regions.tasks.entries
@@ -167,7 +167,7 @@ class AcceptedWork(Inputs, frozen=True):
 
 
 @guard
-def review_over_v2(c: Context[object]) -> Verdict:
+def review_over(c: Context[object]) -> Verdict:
     """Reads the plan's submissions, the members and the time; refuses before the deadline while available members can
     decide one, unless the phase holds up other work."""
     council, board = _describe_board_council(c), c.regions.tasks
@@ -218,7 +218,7 @@ def accept_cycle_work(c: Context[AcceptedWork]) -> Mapping[str, Any]:
 
 
 @guard
-def merges_over_v2(c: Context[object]) -> Verdict:
+def merges_over(c: Context[object]) -> Verdict:
     """Reads the accepted tasks and the time; refuses before the deadline while one is not yet merged, delivered,
     delayed or sent back, unless the phase holds up other work."""
     council = _describe_board_council(c)

@@ -268,7 +268,7 @@ def no_fault_reported(c: Context[object]) -> Verdict:
 
 
 @guard
-def assets_present_or_unneeded_v2(c: Context[object]) -> Verdict:
+def assets_present_or_unneeded(c: Context[object]) -> Verdict:
     """Reads the assets, the capacity facts and the signer; refuses unless all assets are CONFIRMED. A project without
     assets is refused only if an outside system has offered capacity within the last day, and no operator signs."""
     environment, capacity = c.regions.environment, c.registry.get_newest_fact("capacity", DEFAULT_CAPACITY_POOL)
@@ -304,7 +304,7 @@ def saga_step(c: Context[AssetStep | AssetReceipt]) -> Mapping[str, Any]:
 
 
 @effect
-def record_environment_v2(c: Context[EnvironmentBuilt]) -> Mapping[str, Any]:
+def record_environment(c: Context[EnvironmentBuilt]) -> Mapping[str, Any]:
     """Record the hash of the environment that was built, and that it has not been in service."""
     return _replace_environment_fields(c, environment_hash=c.inputs.environment_hash, never_healthy=True)
 

@@ -77,7 +77,7 @@ class PlanLock(Agreement, frozen=True):
 
 
 @inputs
-class DescribedResult(Inputs, frozen=True):
+class TaskResult(Inputs, frozen=True):
     """Names the task that is done, and gives the address of the evidence and the text of the result."""
 
     task: str
@@ -156,7 +156,7 @@ def begin_execution(c: Context[object]) -> Mapping[str, Any]:
 
 
 @effect
-def lock_plan_v3(c: Context[PlanLock]) -> Mapping[str, Any]:
+def lock_plan(c: Context[PlanLock]) -> Mapping[str, Any]:
     """Record the plan, with the hashes of the content, members and environment that it is based on, and open all
     its tasks. If a finished task of an earlier plan has the same id as a new task, rename the finished task to
     ID@CYCLE. Members' results that have waited for a plan become finished tasks of this one.
@@ -213,7 +213,7 @@ def _move_finished_tasks_to_results(c: Context[object], *, delivered: bool) -> C
 
 
 @effect
-def drop_plan_v2(c: Context[object]) -> Mapping[str, Any]:
+def drop_plan(c: Context[object]) -> Mapping[str, Any]:
     """Remove the plan and its unfinished tasks. Finished tasks, tasks of the board and earlier submissions stay."""
     execution = replace(c.regions.execution, plan=None, tasks=MerkleMap())
     if c.regions.council.board:
@@ -277,7 +277,7 @@ def task_owner_expired_or_operator(c: Context[TaskName]) -> Verdict:
 
 
 @guard
-def task_owned_last(c: Context[DescribedResult]) -> Verdict:
+def task_owned_last(c: Context[TaskResult]) -> Verdict:
     """Reads the task; refuses unless it is open, and the claim that was released last was that of this member. A result
     that only repeats a rejected one may be replaced too."""
     name, task = c.inputs.task, _find_plan_task(c, c.inputs.task)
@@ -291,7 +291,7 @@ def task_owned_last(c: Context[DescribedResult]) -> Verdict:
 
 
 @effect
-def claim_task_v2(c: Context[TaskName]) -> Mapping[str, Any]:
+def claim_task(c: Context[TaskName]) -> Mapping[str, Any]:
     """Record the member's claim to the task, which expires after the plan's time limit for claims.
 
     A late result from the task's previous owner no longer counts.
@@ -311,7 +311,7 @@ def claim_task_v2(c: Context[TaskName]) -> Mapping[str, Any]:
 
 
 @effect
-def complete_task_v3(c: Context[DescribedResult]) -> Mapping[str, Any]:
+def complete_task(c: Context[TaskResult]) -> Mapping[str, Any]:
     """Record that the task is done, with its evidence and the text of its result. Verdicts that were given while it had
     no result are removed."""
     done = {"state": "DONE", "owner": c.principal, "last_owner": UNSET, "expires_beat": 0, "expires_ms": 0}
@@ -321,7 +321,7 @@ def complete_task_v3(c: Context[DescribedResult]) -> Mapping[str, Any]:
 
 
 @effect
-def release_task_v2(c: Context[TaskName]) -> Mapping[str, Any]:
+def release_task(c: Context[TaskName]) -> Mapping[str, Any]:
     """Reopen the task, and record its last owner, because a late result from that owner may still count."""
     execution, name = c.regions.execution, c.inputs.task
     task = execution.tasks[name]
@@ -386,7 +386,7 @@ def accept_work(c: Context[object]) -> Mapping[str, Any]:
 
 
 @guard
-def reviewer_v3(c: Context[object]) -> Verdict:
+def reviewer(c: Context[object]) -> Verdict:
     """Reads the members whose keys are not revoked; refuses unless one of them or an operator signs."""
     if signed_by_operator(c):
         return passed("an operator judges, whose verdict decides alone")
@@ -397,7 +397,7 @@ def reviewer_v3(c: Context[object]) -> Verdict:
 
 
 @guard
-def rejections_threshold_v3(c: Context[object]) -> Verdict:
+def rejections_threshold(c: Context[object]) -> Verdict:
     """Reads the verdicts and the settings approval_threshold and council_review; refuses unless an operator or enough
     members have rejected a task. If reviews are optional, an unfinished task counts as rejected."""
     review, tasks = _build_council_review(c), c.regions.execution.tasks
@@ -411,7 +411,7 @@ def rejections_threshold_v3(c: Context[object]) -> Verdict:
 
 
 @guard
-def approvals_threshold_v3(c: Context[object]) -> Verdict:
+def approvals_threshold(c: Context[object]) -> Verdict:
     """Reads the verdicts and the settings approval_threshold and council_review; refuses unless an operator or enough
     members have approved each task. If reviews are optional, a finished task that nobody has rejected passes too."""
     review, tasks = _build_council_review(c), c.regions.execution.tasks
@@ -427,7 +427,7 @@ def approvals_threshold_v3(c: Context[object]) -> Verdict:
 
 
 @effect
-def record_approval_v2(c: Context[Approval]) -> Mapping[str, Any]:
+def record_approval(c: Context[Approval]) -> Mapping[str, Any]:
     """Record the reviewer's latest verdict on each named task.
 
     An operator's verdict replaces the earlier verdicts of all operators.
@@ -450,7 +450,7 @@ def record_approval_v2(c: Context[Approval]) -> Mapping[str, Any]:
 
 
 @effect
-def reopen_rejected_v3(c: Context[object]) -> Mapping[str, Any]:
+def reopen_rejected(c: Context[object]) -> Mapping[str, Any]:
     """Reopen the rejected tasks, and keep the reasons for their rejection.
 
     If a rejected task was still claimed, its owner may still send a late result.
@@ -516,7 +516,7 @@ def record_submission(c: Context[Artifacts]) -> Mapping[str, Any]:
 
 
 @effect
-def next_window_v2(c: Context[object]) -> Mapping[str, Any]:
+def next_window(c: Context[object]) -> Mapping[str, Any]:
     """End the council's cycle, and move its finished tasks to the region ``results``.
 
     The project's active time window stays the same until work begins in another window.

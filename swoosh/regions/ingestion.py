@@ -132,7 +132,7 @@ def record_validation(c: Context[Validation]) -> Mapping[str, Any]:
 
 
 @effect
-def pin_version_v2(c: Context[object]) -> Mapping[str, Any]:
+def pin_version(c: Context[object]) -> Mapping[str, Any]:
     """Make the fetched and indexed content the project's pinned version, under a new version number that is never
     used again.
     """
@@ -160,7 +160,7 @@ def record_failure(c: Context[Reason]) -> Mapping[str, Any]:
 
 
 @effect
-def request_reindex_v2(c: Context[Reindex]) -> Mapping[str, Any]:
+def request_reindex(c: Context[Reindex]) -> Mapping[str, Any]:
     """Begin the ingestion of a new content version. Replace the project's sources if the inputs name any."""
     pinned = c.regions.ingestion.source_set
     sources = _sort_distinct(c.inputs.sources) or pinned
@@ -170,7 +170,7 @@ def request_reindex_v2(c: Context[Reindex]) -> Mapping[str, Any]:
 
 
 @effect
-def roll_back_index_v2(c: Context[Reason]) -> Mapping[str, Any]:
+def roll_back_index(c: Context[Reason]) -> Mapping[str, Any]:
     """Pin the earlier content version again with its sources, and discard content that was not pinned yet."""
     held = c.regions.ingestion
     target = _find_rollback_version(held)

@@ -142,7 +142,7 @@ def agent_fits(c: Context[AgentKey]) -> Verdict:
 
 
 @effect
-def issue_invitation_v2(c: Context[Invitation]) -> Mapping[str, Any]:
+def issue_invitation(c: Context[Invitation]) -> Mapping[str, Any]:
     """Register the invitation as the signer's, and revoke any unused invitations for the same name."""
     sent = c.inputs
     new = replace(
@@ -176,7 +176,7 @@ def register_agent(c: Context[AgentKey]) -> Mapping[str, Any]:
 
 
 @effect
-def revoke_identity_v3(c: Context[_HasPrincipal]) -> Mapping[str, Any]:
+def revoke_identity(c: Context[_HasPrincipal]) -> Mapping[str, Any]:
     """Mark the key as revoked, together with its own agents and its unused invitations.
 
     All revoked keys stay in the registry, so that their earlier signatures can still be attributed.

@@ -27,7 +27,7 @@ from swoosh.schema import SCHEMA_HASH
 
 
 @inputs
-class ProjectWithRepositoryId(Inputs, frozen=True):
+class NewProject(Inputs, frozen=True):
     """Says what the project is for, where its code lives, which roles it needs, and whether the cluster fills them."""
 
     brief: Annotated[str, Meta(min_length=1, max_length=limits.BRIEF_CHARS_MAX)]
@@ -62,7 +62,7 @@ def sagas_at_rest(c: Context[object]) -> Verdict:
 
 
 @effect
-def create_project_v2(c: Context[ProjectWithRepositoryId]) -> Mapping[str, Any]:
+def create_project(c: Context[NewProject]) -> Mapping[str, Any]:
     """Record the brief, and the chart the project was created under."""
     meta = state.MetaRegion(
         version=c.registry.cluster.chart.version,

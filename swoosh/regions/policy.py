@@ -182,7 +182,7 @@ def approved_by_policy_signer(c: Context[ApprovedFindings]) -> Verdict:
 
 
 @choice
-def policy_verdict_v2(c: Context[PolicyUpdate]) -> str:
+def policy_verdict(c: Context[PolicyUpdate]) -> str:
     """Return the phase after a policy update: QUARANTINED if the new policy still quarantines a recorded finding,
     and otherwise CLEAR.
     """
@@ -196,7 +196,7 @@ def release_verdict(c: Context[QuarantineRelease]) -> str:
 
 
 @effect
-def quarantine_v2(c: Context[Breach]) -> Mapping[str, Any]:
+def quarantine(c: Context[Breach]) -> Mapping[str, Any]:
     """Record the findings that put the project on hold, after any for which it is quarantined already."""
     policy, sent = c.regions.policy, c.inputs
     return _store_findings(
@@ -215,7 +215,7 @@ def add_further_findings(c: Context[ScanFindings]) -> Mapping[str, Any]:
 
 
 @effect
-def release_findings_v3(c: Context[QuarantineRelease]) -> Mapping[str, Any]:
+def release_findings(c: Context[QuarantineRelease]) -> Mapping[str, Any]:
     """Move the reviewed findings to the list of released findings. If none remains, record why the quarantine ends."""
     policy, recorded = c.regions.policy, _list_recorded_findings(c)
     count = len(policy.findings) + c.inputs.further
@@ -230,7 +230,7 @@ def release_approved_findings(c: Context[ApprovedFindings]) -> Mapping[str, Any]
 
 
 @effect
-def apply_policy_v3(c: Context[PolicyUpdate]) -> Mapping[str, Any]:
+def apply_policy(c: Context[PolicyUpdate]) -> Mapping[str, Any]:
     """Keep only the recorded findings that the new policy still quarantines.
 
     The other findings are allowed until a later policy forbids them. Findings that a person has released stay released.

@@ -54,7 +54,7 @@ the clocks.
 
 
 @inputs
-class KeyWithRoles(Inputs, frozen=True):
+class NewIdentity(Inputs, frozen=True):
     """Gives a public key, its name, and its roles."""
 
     principal: Principal
@@ -90,7 +90,7 @@ class IdentityName(Inputs, frozen=True):
 
 
 class _AnyIdentity(Protocol):
-    """Stands for ``KeyWithRoles`` and its retired versions."""
+    """Stands for ``NewIdentity`` and its retired versions."""
 
     @property
     def principal(self) -> str: ...
@@ -106,7 +106,7 @@ class _AnyIdentity(Protocol):
 
 
 @guard
-def identity_sound_v2(c: Context[_AnyIdentity]) -> Verdict:
+def identity_sound(c: Context[_AnyIdentity]) -> Verdict:
     """Reads the identities; refuses a malformed or revoked key, an unknown role, the role policy together with a
     node or provider role, and the role backup for only some projects."""
     sent, entries = c.inputs, _get_cluster_regions(c).identities.entries
@@ -132,7 +132,7 @@ def identity_sound_v2(c: Context[_AnyIdentity]) -> Verdict:
 
 
 @guard
-def identity_changeable(c: Context[KeyWithRoles]) -> Verdict:
+def identity_changeable(c: Context[NewIdentity]) -> Verdict:
     """Reads the identities; refuses an invitation's key, and the role backup for a key that stays limited to some
     projects."""
     known = _get_cluster_regions(c).identities.entries.get(principal.normalise(c.inputs.principal))
@@ -188,7 +188,7 @@ def register_admin_agent(c: Context[_AnyIdentity]) -> Mapping[str, Any]:
 
 
 @effect
-def add_identity_v2(c: Context[KeyWithRoles]) -> Mapping[str, Any]:
+def add_identity(c: Context[NewIdentity]) -> Mapping[str, Any]:
     """Register the key. A known key is still revoked with its owner, and keeps its projects unless the inputs have
     any."""
     region, key = _get_cluster_regions(c).identities, principal.normalise(c.inputs.principal)
@@ -463,7 +463,7 @@ def horizon_sound(c: Context[_AnyPruning]) -> Verdict:
 
 
 @effect
-def rejoin_member_v2(c: Context[Rejoin]) -> Mapping[str, Any]:
+def rejoin_member(c: Context[Rejoin]) -> Mapping[str, Any]:
     """Record the id of the node's new store, which the peers accept from now on. The member keeps its address."""
     held, node = _get_cluster_regions(c).members, c.inputs.node
     member = replace(held.nodes[node], incarnation=c.inputs.incarnation, rejoined=held.nodes[node].rejoined + 1)

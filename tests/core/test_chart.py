@@ -166,7 +166,7 @@ FAULTS: dict[str, tuple[Callable[[Any], None], str]] = {
     "unknown source": (_set("CONTROL_PAUSED", "from", ["ASLEEP"]), r"pause has no phase \['ASLEEP'\]"),
     "unknown phase asked for": (_set("CONTROL_PAUSED", "asks", {"boot": ["ASLEEP"]}), "boot has no phase"),
     "unknown region moved": (_set("CONTROL_PAUSED", "also", {"weather": "RAIN"}), "unknown region weather"),
-    "unknown choice": (_set("POLICY_UPDATED", "to", {"choice": "policy_verdict_v2", "of": ["MAYBE"]}), "no phase"),
+    "unknown choice": (_set("POLICY_UPDATED", "to", {"choice": "policy_verdict", "of": ["MAYBE"]}), "no phase"),
     "a source without a target": (
         _set("ENVIRONMENT_EFFECT_REVERTED", "to", {"PROVISION": "PROVISION"}),
         "must name a target for every phase",
@@ -221,18 +221,23 @@ def test_text_that_is_not_a_chart_is_refused(text: str, reason: str) -> None:
 # --- chart and code ---------------------------------------------------------------------------------------------------
 
 
-TABLES: dict[str, dict[str, Any]] = {
-    "guard": catalog.GUARDS,
-    "effect": catalog.EFFECTS,
-    "choice": catalog.CHOICES,
-    "inputs": catalog.INPUTS,
-}
-
-
-@pytest.mark.parametrize("kind", TABLES)
+@pytest.mark.parametrize("kind", catalog.TABLES)
 def test_a_chart_of_this_build_names_every_function(kind: str) -> None:
-    named = {name for chart in packaged_chart().list_all_charts() for name in chart.collect_rule_names()[kind]}
-    assert set(TABLES[kind]) == named
+    table = catalog.TABLES[kind]
+    charts = packaged_chart().list_all_charts()
+    named = {table.find(name, int(chart.version)) for chart in charts for name in chart.collect_rule_names()[kind]}
+    assert {*table.values(), *(rule for each in table.retired.values() for rule in each.values())} == named
+
+
+def test_the_version_of_the_chart_selects_the_rule_of_a_name():
+    def locate(name, version):
+        rule = catalog.GUARDS.find(name, version)
+        return rule.__module__.rpartition(".")[2]
+
+    assert [locate("tasks_fit", version) for version in (4, 13)] == ["board_until_4", "adding"]
+    assert [locate("tasks_fit_v2", version) for version in (5, 6, 12)] == ["board_guards_until_5", "adding", "adding"]
+    with pytest.raises(KeyError):
+        locate("tasks_fit_v2", 13)
 
 
 @pytest.mark.parametrize(
@@ -240,7 +245,7 @@ def test_a_chart_of_this_build_names_every_function(kind: str) -> None:
     [
         (catalog.GUARDS, "quorum_certificate"),
         (catalog.EFFECTS, "seat_members"),
-        (catalog.CHOICES, "policy_verdict_v2"),
+        (catalog.CHOICES, "policy_verdict"),
         (catalog.INPUTS, "QuorumCertificate"),
     ],
 )

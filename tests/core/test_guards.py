@@ -10,9 +10,9 @@ from swoosh.guards import explain_missing_permission, is_blocking_severity
 
 
 def test_every_guard_says_what_it_reads_and_refuses() -> None:
-    for name, guard in GUARDS.items():
+    for guard in (*GUARDS.values(), *(guard for each in GUARDS.retired.values() for guard in each.values())):
         text = " ".join((guard.__doc__ or "").split())
-        assert text.startswith("Reads ") and "; refuses " in text, name
+        assert text.startswith("Reads ") and "; refuses " in text, guard.__name__
 
 
 @pytest.mark.parametrize("other", ["node", "provider:tool"])

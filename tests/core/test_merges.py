@@ -324,7 +324,7 @@ def test_only_unfinished_tasks_count_against_the_limit(story, monkeypatch):
     assert "has 2 unfinished tasks and may have 2" in add(story, "a").reasons[0]
     does(story, "TASK_MERGED")
     story.does("op", "TASK_DROPPED", task="lexer", reason="why")
-    assert add(story, "a", "b", "c").failing_guard == "tasks_fit_v2"
+    assert add(story, "a", "b", "c").failing_guard == "tasks_fit"
     assert isinstance(add(story, "a", "b"), Accepted)
     does(story, "TARGET_RESET")
     story.does("op", "TASK_REOPENED", task="lexer", reason="again")

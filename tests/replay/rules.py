@@ -21,8 +21,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import swoosh
-from swoosh.chart import load_chart
+from swoosh.catalog import TABLES
 from swoosh.hashing import compute_hex_digest
+from tests.replay.comparison.logs import released_charts
 
 RECORDED = Path(__file__).with_name("rules.json")
 CORE = Path(swoosh.__file__).parent
@@ -54,7 +55,7 @@ class Rules:
             self._imports |= {f"{module}.{name}": path for name, path in _list_imports(tree)}
             for node in tree.body:
                 self._definitions |= {f"{module}.{name}": node for name in _defined_names(node)}
-                if isinstance(node, ast.ClassDef) and ".regions." not in module and not _list_rule_kinds(node):
+                if isinstance(node, ast.ClassDef) and ".regions." not in module and not _is_rule(node):
                     self._separate_methods(module, node)
 
     def _separate_methods(self, module: str, owner: ast.ClassDef) -> None:
@@ -67,12 +68,8 @@ class Rules:
                 self._methods[_OPERATORS if node.name.startswith("__") else node.name].append(path)
 
     def digests(self) -> dict[str, str]:
-        """Return the digest of each registered rule, under a key such as ``guard task_ready``."""
-        return {
-            f"{kind} {node.name}": self._digest_with_methods(path)
-            for path, node in self._definitions.items()
-            for kind in _list_rule_kinds(node)
-        }
+        """Return the digest of each registered rule, under the full name of its definition."""
+        return {path: self._digest_with_methods(path) for path, node in self._definitions.items() if _is_rule(node)}
 
     def _digest_with_methods(self, path: str) -> str:
         rule = self._describe(path)
@@ -122,7 +119,7 @@ class Rules:
         match node:
             case ast.Call(func=ast.Name(id="refused")):
                 return "refused"
-            case ast.Expr(value=ast.Constant()):
+            case ast.Expr(value=ast.Constant()) | ast.Call(func=ast.Name(id="retired")):
                 return None
             case ast.Name(id=name) if name in _KINDS and name not in local_names:  # a decorator that registers a rule
                 return None
@@ -161,9 +158,9 @@ def _hash(shape: object) -> str:
     return compute_hex_digest("rule", json.dumps(shape).encode())[:16]
 
 
-def _list_rule_kinds(node: ast.stmt) -> list[str]:
-    decorators = getattr(node, "decorator_list", ())
-    return [each.id for each in decorators if isinstance(each, ast.Name) and each.id in _KINDS]
+def _is_rule(node: ast.stmt) -> bool:
+    decorators = (each.func if isinstance(each, ast.Call) else each for each in getattr(node, "decorator_list", ()))
+    return any(isinstance(each, ast.Name) and each.id in (*_KINDS, "retired") for each in decorators)
 
 
 def _list_imports(tree: ast.Module) -> Iterator[tuple[str, str]]:
@@ -207,23 +204,35 @@ def read_sources() -> dict[str, str]:
     return sources
 
 
-def present_digests() -> dict[str, str]:
-    """Return the digest of each rule in the working tree."""
-    return Rules(read_sources()).digests()
+def list_released_rules() -> dict[str, str]:
+    """Map a key for each rule that a released statechart uses to the full name of its definition.
+
+    A key such as ``guard task_ready`` has the name in the statechart. If a later statechart uses another rule under
+    that name, the key of that rule ends with the version, as in ``guard task_ready since 13``.
+    """
+    found: dict[str, str] = {}
+    latest: dict[str, str] = {}
+    for version, chart in sorted(released_charts().items()):
+        for kind, names in chart.collect_rule_names().items():
+            for name in names:
+                rule = TABLES[kind].find(name, version)
+                path = f"{rule.__module__}.{rule.__name__}"
+                key = f"{kind} {name}"
+                if latest.get(key) != path:
+                    found[f"{key} since {version}" if key in latest else key] = path
+                    latest[key] = path
+    return found
 
 
-def released_rules() -> list[str]:
-    """Return the key of each rule that a released statechart names."""
-    charts = [load_chart(path.read_text(encoding="utf-8")) for path in CORE.glob("charts/*.yaml")]
-    return sorted(
-        {f"{kind} {name}" for chart in charts for kind, names in chart.collect_rule_names().items() for name in names}
-    )
+def compute_released_digests(sources: Mapping[str, str]) -> dict[str, str]:
+    """Return the digest that each released rule has in these sources."""
+    digests = Rules(sources).digests()
+    return {key: digests[path] for key, path in sorted(list_released_rules().items())}
 
 
 def main() -> None:
     """Record the released rules as they are now."""
-    digests = present_digests()
-    RECORDED.write_text(json.dumps({key: digests[key] for key in released_rules()}, indent=1) + "\n", encoding="utf-8")
+    RECORDED.write_text(json.dumps(compute_released_digests(read_sources()), indent=1) + "\n", encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -26,7 +26,7 @@ def test_the_sample_has_its_recorded_results(logs):
 
 
 def test_a_changed_effect_is_noticed(logs, monkeypatch):
-    monkeypatch.setitem(catalog.EFFECTS, "judge_task_v4", catalog.EFFECTS["judge_task_v3"])
+    monkeypatch.setitem(catalog.EFFECTS.retired, "judge_task_v4", {6: catalog.EFFECTS.find("judge_task_v3", 5)})
     difference = next(filter(None, map(first_difference, logs)))
     assert b"TASK_JUDGED" in difference.entry
 

@@ -24,21 +24,23 @@ def list_pairs():
     """List each current rule with each type of inputs that a statechart gives it."""
     pairs = set()
     for chart in (the_chart(), *released_charts().values()):
+        version = int(chart.version)
         for transition in chart.iter_transitions():
-            rules = [catalog.GUARDS[name] for name in transition.judged_by]
-            rules += [catalog.EFFECTS[transition.effect]] if transition.effect else []
-            rules += [catalog.CHOICES[transition.choice.name]] if transition.choice else []
-            rules += [
-                catalog.CONDITIONS[name] for gate in chart.gates for name in gate.exempt_if.get(transition.name, ())
-            ]
-            pairs |= {(rule, catalog.INPUTS[transition.inputs]) for rule in rules if ".retired." not in rule.__module__}
+            conditions = [name for gate in chart.gates for name in gate.exempt_if.get(transition.name, ())]
+            rules = [catalog.GUARDS.find(name, version) for name in transition.judged_by]
+            rules += [catalog.EFFECTS.find(transition.effect, version)] if transition.effect else []
+            rules += [catalog.CHOICES.find(transition.choice.name, version)] if transition.choice else []
+            rules += [catalog.CONDITIONS.find(name, version) for name in conditions]
+            kind = catalog.find_inputs_type(chart, transition)
+            pairs |= {(rule, kind) for rule in rules if ".retired." not in rule.__module__}
     return sorted(pairs, key=repr)
 
 
 def write_call(rule, kind):
     return (
         f"import {rule.__module__}, {kind.__module__}\n"
-        f"def {rule.__name__}_{kind.__name__}(c: Context[{kind.__module__}.{kind.__name__}]) -> object:\n"
+        f"def {rule.__name__}_{kind.__module__.replace('.', '_')}_{kind.__name__}"
+        f"(c: Context[{kind.__module__}.{kind.__name__}]) -> object:\n"
         f"    return {rule.__module__}.{rule.__name__}(c)"
     )
 

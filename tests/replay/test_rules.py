@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import ast
 import json
+import re
 
 import pytest
 
 from chaos.workload.solo import the_chart
-from swoosh import catalog
+from swoosh.catalog import TABLES
 from tests.replay import rules
 
 ADVICE = """\
@@ -16,19 +17,12 @@ These rules, or helpers that they use, have changed since a release: {changed}.
 Old log entries are judged by them again, and by nodes of two releases at the same time. If one could now decide
 otherwise or pass with other words, restore it, and follow "Change a released rule" in docs/recipes.md.
 If all decide as before, which `make compare-rules` checks, run `make rules`."""
-TABLES = {
-    "guard": catalog.GUARDS,
-    "effect": catalog.EFFECTS,
-    "choice": catalog.CHOICES,
-    "condition": catalog.CONDITIONS,
-    "inputs": catalog.INPUTS,
-}
 
 
 def test_no_released_rule_is_changed_in_place() -> None:
-    now = rules.present_digests()
+    now = rules.compute_released_digests(rules.read_sources())
     recorded = json.loads(rules.RECORDED.read_text(encoding="utf-8"))
-    changed = [key for key in rules.released_rules() if key not in recorded or now.get(key) != recorded[key]]
+    changed = sorted({key for key, _ in now.items() ^ recorded.items()})
     if changed:
         pytest.fail(ADVICE.format(changed=", ".join(changed)), pytrace=False)
 
@@ -37,14 +31,22 @@ def test_no_released_rule_is_changed_in_place() -> None:
 def test_a_new_name_in_an_enum_of_the_state_changes_the_rules_that_use_it():
     sources = rules.read_sources()
     edited = {name: text.replace('GITEA = "gitea"', 'GITEA = "gitea"; NEW = "new"') for name, text in sources.items()}
-    changed = dict(rules.Rules(edited).digests().items() - rules.Rules(sources).digests().items())
-    assert 0 < len(changed.keys() & set(rules.released_rules())) < len(rules.released_rules()) / 10
+    before = rules.compute_released_digests(sources)
+    changed = rules.compute_released_digests(edited).items() - before.items()
+    assert 0 < len(changed) < len(before) / 10
 
 
 @pytest.mark.parametrize("kind", TABLES)
 def test_a_rule_is_retired_exactly_if_the_current_chart_does_not_name_it(kind: str) -> None:
-    current = {name for name, rule in TABLES[kind].items() if ".retired." not in rule.__module__}
-    assert current == the_chart().collect_rule_names()[kind], 'follow "Change a released rule" in docs/recipes.md'
+    table = TABLES[kind]
+    assert set(table) == the_chart().collect_rule_names()[kind], 'follow "Change a released rule" in docs/recipes.md'
+    assert not [name for name, rule in table.items() if ".retired." in rule.__module__]
+    assert all(".retired." in rule.__module__ for each in table.retired.values() for rule in each.values())
+
+
+def test_no_rule_of_the_current_chart_has_a_version_in_its_name():
+    names = {name for each in the_chart().collect_rule_names().values() for name in each}
+    assert not [name for name in names if re.search(r"(_v|V)\d+$", name)]
 
 
 def test_no_rule_uses_a_private_name_of_another_file() -> None:
@@ -128,7 +130,6 @@ def test_what_counts_as_changed(old: str, new: str, same: bool) -> None:
 def test_a_rule_that_is_copied_with_its_helpers_is_unchanged() -> None:
     copied = RULES.replace("from doors import helpers", HELPERS).replace("helpers.fits", "fits")
     edited = HELPERS.replace("> WIDTH", ">= WIDTH")
-    assert (
-        rules.Rules({"doors.state": STATE, "doors.helpers": edited, "retired.doors": copied}).digests()
-        == rules.Rules(BEFORE).digests()
-    )
+    copied = copied.replace("@guard", '@retired("guard", until=3)').replace("@inputs", '@retired("inputs", until=3)')
+    after = rules.Rules({"doors.state": STATE, "doors.helpers": edited, "retired.doors": copied}).digests()
+    assert list(after.values()) == list(rules.Rules(BEFORE).digests().values())

@@ -347,7 +347,7 @@ def _accept_each_plan() -> None:
         board = replace_tasks(board, [(name, structs.replace(task, state="ACCEPTED"))])
         return {"tasks": goals.add_planned_tasks(board, name, task.goal.proposal, c.now_ms, by_operator=False)}
 
-    wrap_rule("finish_task_with_evidence_v3", lambda original: partial(finish_task, original))
+    wrap_rule("finish_task", lambda original: partial(finish_task, original))
 
 
 def _lose_a_proposed_task() -> None:

@@ -112,7 +112,7 @@ class NewTaskInput(Inputs, frozen=True):
 
 
 @inputs
-class TasksWithBrief(Inputs, frozen=True):
+class NewTasks(Inputs, frozen=True):
     """Lists the tasks to add to the board. They may depend on each other."""
 
     tasks: Annotated[tuple[NewTaskInput, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
@@ -144,7 +144,7 @@ class HasDependencies(Protocol):
 
 
 @guard
-def tasks_fit_v2(c: Context[HasTasks[HasDependencies]]) -> Verdict:
+def tasks_fit(c: Context[HasTasks[HasDependencies]]) -> Verdict:
     """Reads the board; refuses an id that is taken, an unknown dependency, a dependency cycle, and too many unfinished
     tasks."""
     new = c.inputs.tasks
@@ -171,15 +171,13 @@ def describe_new_task_problems(board: Tasks, new: Sequence[tuple[str, tuple[str,
 def describe_task_limit_overflow(c: Context[object], more: int) -> list[str]:
     """Check whether adding ``more`` unfinished tasks would exceed the board's limit.
 
-    Return a list with one message if so, and otherwise an empty list.
-
-    Since statechart version 6, the tasks that WHOOSH's callers have completed do not count toward the limit. The guards
-    that call this function were not renamed for that change, because callers react to the names of guards.
+    Return a list with one message if so, and otherwise an empty list. The tasks that WHOOSH's callers have completed do
+    not count toward the limit.
     """
     board = c.regions.tasks
     if not more or len(board.entries) + more <= limits.TASKS_MAX:
         return []
-    count = board.count_against_limit if c.chart_version >= 6 else board.unfinished_count
+    count = board.count_against_limit
     if count + more <= limits.TASKS_MAX:
         return []
     return [
@@ -268,7 +266,7 @@ def outside_plans_reviewed(c: Context[HasTasks[_HasAutoAccept]]) -> Verdict:
 
 
 @guard
-def named_brief_exists(c: Context[TasksWithBrief]) -> Verdict:
+def named_brief_exists(c: Context[NewTasks]) -> Verdict:
     """Reads the board; refuses tasks for a brief that it does not have."""
     if (name := c.inputs.brief) and not ((goal := c.regions.tasks.entries.get(name)) and goal.brief):
         return refused(f"there is no brief {name[:80]} on the board; leave out brief")
@@ -276,7 +274,7 @@ def named_brief_exists(c: Context[TasksWithBrief]) -> Verdict:
 
 
 @effect
-def add_tasks_v4(c: Context[TasksWithBrief]) -> Mapping[str, Any]:
+def add_tasks(c: Context[NewTasks]) -> Mapping[str, Any]:
     """Put the tasks on the board, and record their brief. If an agent adds them, count them and record that agent in
     each. The verification of a planned brief waits for them too."""
     board, brief = c.regions.tasks, _choose_brief(c)
@@ -288,7 +286,7 @@ def add_tasks_v4(c: Context[TasksWithBrief]) -> Mapping[str, Any]:
     return {"tasks": _extend_accepted_plan(board, brief, [name for name, _ in new]) if brief else board}
 
 
-def _choose_brief(c: Context[TasksWithBrief]) -> str | None:
+def _choose_brief(c: Context[NewTasks]) -> str | None:
     if c.inputs.brief is not UNSET or not (c.regions.council.board and is_signed_by_agent(c)):
         return c.inputs.brief or None
     board = c.regions.tasks

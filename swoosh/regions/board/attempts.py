@@ -173,7 +173,7 @@ def attempt_past(c: Context[PastAttempt]) -> Verdict:
 
 
 @effect
-def record_attempt_v2(c: Context[PastAttempt]) -> Mapping[str, Any]:
+def record_attempt(c: Context[PastAttempt]) -> Mapping[str, Any]:
     """Add the record of a review, or complete the record of an interrupted attempt, and add the reported usage.
 
     A worker that has changed something counts as an author of the task, however its claim has ended.

@@ -53,9 +53,9 @@ def _replace_inputs[T](c: Context[object], sent: T) -> Context[T]:
     return cast("Context[T]", c._replace(inputs=sent))
 
 
-def _convert_to_plan_verdict(c: Context[BriefSteering]) -> Context[verdicts.VerdictWithCommands]:
+def _convert_to_plan_verdict(c: Context[BriefSteering]) -> Context[verdicts.TaskVerdict]:
     sent = c.inputs
-    return _replace_inputs(c, verdicts.VerdictWithCommands(sent.task, sent.subject, sent.verdict, sent.reason))
+    return _replace_inputs(c, verdicts.TaskVerdict(sent.task, sent.subject, sent.verdict, sent.reason))
 
 
 def _convert_to_unmet_criterion(c: Context[BriefSteering]) -> Context[briefs.UnmetCriterion]:
@@ -85,7 +85,7 @@ def steer_brief(c: Context[BriefSteering]) -> Mapping[str, Any]:
         board = briefs.mark_criterion_unmet(_convert_to_unmet_criterion(c))["tasks"]
         goal = board.entries[sent.task]
     else:
-        board = verdicts.judge_task_v5(_convert_to_plan_verdict(c))["tasks"]
+        board = verdicts.judge_task(_convert_to_plan_verdict(c))["tasks"]
         *earlier, given = board.entries[sent.task].past_verdicts
         goal = replace(board.entries[sent.task], past_verdicts=(*earlier, replace(given, by=sent.by)))
     return {"tasks": replace_tasks(board, [(sent.task, replace(goal, handled=add_handled_events(goal, sent.events)))])}

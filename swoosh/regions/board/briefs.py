@@ -60,7 +60,7 @@ class BriefText(Inputs, frozen=True):
 
 
 @inputs
-class NewBriefWithPlan(BriefText, frozen=True):
+class NewBrief(BriefText, frozen=True):
     """Gives a council a new design brief."""
 
     file: Path | None = None
@@ -91,13 +91,13 @@ def brief_fits(c: Context[HasTask]) -> Verdict:
 
 
 @guard
-def listed_tasks_fit(c: Context[NewBriefWithPlan]) -> Verdict:
+def listed_tasks_fit(c: Context[NewBrief]) -> Verdict:
     """Reads the board; refuses a brief that proposes tasks which cannot be added."""
     return goals.check_plan_can_be_added(c, c.inputs.proposal)
 
 
 @effect
-def add_brief_v2(c: Context[NewBriefWithPlan]) -> Mapping[str, Any]:
+def add_brief(c: Context[NewBrief]) -> Mapping[str, Any]:
     """Put the brief on the board as a goal. That of a checklist is finished at once, since it needs no plan. A brief
     that proposes its own tasks waits for their acceptance."""
     sent = c.inputs
@@ -125,7 +125,7 @@ def brief_revisable(c: Context[BriefText]) -> Verdict:
 
 
 @effect
-def revise_brief_v2(c: Context[BriefText]) -> Mapping[str, Any]:
+def revise_brief(c: Context[BriefText]) -> Mapping[str, Any]:
     """Store the new revision, and open the brief for another plan. Its tasks that have not begun wait for that plan.
 
     A planner that is running is stopped, and a plan that awaits its acceptance is withdrawn. A brief that a person has
@@ -151,7 +151,7 @@ def revise_brief_v2(c: Context[BriefText]) -> Mapping[str, Any]:
 
 
 @guard
-def accepted_brief_unedited(c: Context[editing.EditedTask | editing.RevisionsWithCommands]) -> Verdict:
+def accepted_brief_unedited(c: Context[editing.EditedTask | editing.Revisions]) -> Verdict:
     """Reads the tasks; refuses to reword a brief that has had an accepted plan, since that takes a new revision."""
     if isinstance(c.inputs, editing.EditedTask):
         names = [c.inputs.task]
@@ -254,7 +254,7 @@ def plan_brief(c: Context[BriefPlan]) -> Mapping[str, Any]:
     return {"tasks": board}
 
 
-def _record_submission(c: Context[BriefPlan | BriefVerificationWithBasis], task: BoardTask) -> Tasks:
+def _record_submission(c: Context[BriefPlan | BriefVerification], task: BoardTask) -> Tasks:
     role = councils.find_signer_council_role(c)
     task = replace(task, commit="", note=c.inputs.note, expires_ms=0, verdicts={}, submitted_as=role)
     return attempts.record_ended_attempt(c, task, attempts.build_attempt_record(c, "submitted"), c.inputs.attempt)
@@ -286,7 +286,7 @@ class CriterionResultInput(Inputs, frozen=True):
 
 
 @inputs
-class BriefVerificationWithBasis(Inputs, frozen=True):
+class BriefVerification(Inputs, frozen=True):
     """Reports how far a commit meets one revision of a brief."""
 
     task: str
@@ -357,7 +357,7 @@ def verification_complete(c: Context[HasVerification]) -> Verdict:
 
 
 @effect
-def record_verification_v2(c: Context[BriefVerificationWithBasis]) -> Mapping[str, Any]:
+def record_verification(c: Context[BriefVerification]) -> Mapping[str, Any]:
     """Store the results with the brief, and finish the verification. If a criterion is unmet or was missed, open the
     brief for another plan, or ask a person if it has already been planned again three times."""
     sent, task = c.inputs, get_proposal_task(c)

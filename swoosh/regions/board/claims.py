@@ -57,7 +57,7 @@ def task_ready(c: Context[TaskClaim]) -> Verdict:
 
 
 @effect
-def take_task_v2(c: Context[TaskClaim]) -> Mapping[str, Any]:
+def take_task(c: Context[TaskClaim]) -> Mapping[str, Any]:
     """Record the claim, and add the claiming agent to the task's authors. Clear anything that the task was waiting for.
 
     The branch and the commit of an earlier attempt stay, so that the work can go on from there.
@@ -113,7 +113,7 @@ def task_held(c: Context[HasTask]) -> Verdict:
 
 
 @effect
-def extend_claim_v2(c: Context[Heartbeat]) -> Mapping[str, Any]:
+def extend_claim(c: Context[Heartbeat]) -> Mapping[str, Any]:
     """Extend the claim from now, and record what the heartbeat reports. Add the usage that is new."""
     task, sent = get_proposal_task(c), c.inputs
     renewed = replace(task, expires_ms=c.now_ms + sent.lease_ms, note=sent.note or task.note)

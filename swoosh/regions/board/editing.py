@@ -58,7 +58,7 @@ def task_unbegun(c: Context[HasTask]) -> Verdict:
 
 
 @effect
-def edit_task_v3(c: Context[EditedTask]) -> Mapping[str, Any]:
+def edit_task(c: Context[EditedTask]) -> Mapping[str, Any]:
     """Replace the title and the text, and the details of the issue if the task has some.
 
     An outsider's task stays one, since earlier attempts have read its text, and a person must see its plan.
@@ -122,7 +122,7 @@ class TaskRevision(Inputs, frozen=True):
 
 
 @inputs
-class RevisionsWithCommands(Inputs, frozen=True):
+class Revisions(Inputs, frozen=True):
     """Lists changes to tasks. Either all of them are made, or none."""
 
     tasks: Annotated[tuple[TaskRevision, ...], Meta(min_length=1, max_length=limits.MEMBERS_MAX)]
@@ -176,7 +176,7 @@ def _describe_revision_problem(task: BoardTask | None, sent: _AnyRevision) -> st
 
 
 @effect
-def revise_tasks_v2(c: Context[RevisionsWithCommands]) -> Mapping[str, Any]:
+def revise_tasks(c: Context[Revisions]) -> Mapping[str, Any]:
     """Change, drop or reopen each task as its revision says. A task that is reopened gets all its tries back."""
     board, revised = c.regions.tasks, []
     for sent in c.inputs.tasks:

@@ -30,7 +30,7 @@ def task_accepted(c: Context[HasTaskAndCommit]) -> Verdict:
 
 
 @inputs
-class DelayWithCause(Inputs, frozen=True):
+class TaskDelay(Inputs, frozen=True):
     """Says why a task's accepted commit is not merged yet."""
 
     task: str
@@ -44,14 +44,14 @@ class DelayWithCause(Inputs, frozen=True):
 
 
 @effect
-def delay_merge_v2(c: Context[DelayWithCause]) -> Mapping[str, Any]:
+def delay_merge(c: Context[TaskDelay]) -> Mapping[str, Any]:
     """Record why the merge of the task's accepted commit is delayed."""
     delayed = replace(get_proposal_task(c), delay=c.inputs.reason, delay_cause=c.inputs.cause or UNSET)
     return {"tasks": store_proposal_task(c, delayed)}
 
 
 @inputs
-class CheckedMerge(Inputs, frozen=True):
+class TaskMerge(Inputs, frozen=True):
     """Reports the merge of a task's accepted commit."""
 
     task: str
@@ -71,7 +71,7 @@ class CheckedMerge(Inputs, frozen=True):
 
 
 @guard
-def check_passed(c: Context[CheckedMerge]) -> Verdict:
+def check_passed(c: Context[TaskMerge]) -> Verdict:
     """Reads the task's checks; refuses a merge that names a check which the submission has not passed."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if not sent.check:
@@ -82,7 +82,7 @@ def check_passed(c: Context[CheckedMerge]) -> Verdict:
 
 
 @effect
-def record_merge_v3(c: Context[CheckedMerge]) -> Mapping[str, Any]:
+def record_merge(c: Context[TaskMerge]) -> Mapping[str, Any]:
     """Mark the task as merged, and record the commit of the target branch that contains its work.
 
     Of the task's checks, keep only the check that the step names. A merge has happened whatever the rules say by now,

@@ -17,7 +17,7 @@ from swoosh.state import AgentPool, AttemptRole
 
 
 @inputs
-class PresenceV2(Inputs, frozen=True):
+class Presence(Inputs, frozen=True):
     """Announces the signer's pool of agents, and replaces that signer's previous announcement."""
 
     kind: Word
@@ -41,7 +41,7 @@ class PresenceV2(Inputs, frozen=True):
 
 
 @effect
-def record_presence_v2(c: Context[PresenceV2]) -> Mapping[str, Any]:
+def record_presence(c: Context[Presence]) -> Mapping[str, Any]:
     """Record the signer's pool of agents, and remove the pools that have left or whose lease has expired.
 
     If there are still too many pools, also remove the other pools that expire first.

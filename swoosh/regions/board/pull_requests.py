@@ -50,7 +50,7 @@ PullNumber = Annotated[int, Meta(ge=1, le=limits.COUNT_MAX)]
 
 
 @inputs
-class DeliveryRuleWithStacks(Inputs, frozen=True):
+class DeliveryRule(Inputs, frozen=True):
     """Says whether and how accepted work is delivered as pull requests."""
 
     forge: str = ""
@@ -75,7 +75,7 @@ class DeliveryRuleWithStacks(Inputs, frozen=True):
 
 
 class _AnyDeliveryRule(Protocol):
-    """Stands for ``DeliveryRuleWithStacks`` and its retired versions."""
+    """Stands for ``DeliveryRule`` and its retired versions."""
 
     @property
     def delivery(self) -> Delivery | UnsetType: ...
@@ -91,7 +91,7 @@ def delivery_settable(c: Context[_AnyDeliveryRule]) -> Verdict:
 
 
 @effect
-def set_delivery_v2(c: Context[DeliveryRuleWithStacks]) -> Mapping[str, Any]:
+def set_delivery(c: Context[DeliveryRule]) -> Mapping[str, Any]:
     """Record how accepted work is delivered.
 
     Also mark at once, for each existing pull request, whether dependent tasks may begin on top of it.
@@ -148,7 +148,7 @@ class PullContentInput(Inputs, frozen=True):
 
 
 @inputs
-class PullRequestWithContent(Inputs, frozen=True):
+class PullRequestReport(Inputs, frozen=True):
     """Describes a task's pull request, and the submission that it contains."""
 
     task: str
@@ -175,7 +175,7 @@ class PullRequestWithContent(Inputs, frozen=True):
 
 
 class _AnyPullRequest(HasTaskAndCommit, Protocol):
-    """Stands for ``PullRequestWithContent`` and its retired versions."""
+    """Stands for ``PullRequestReport`` and its retired versions."""
 
     @property
     def number(self) -> int: ...
@@ -199,7 +199,7 @@ def pull_request_current(c: Context[_AnyPullRequest]) -> Verdict:
 
 
 @effect
-def record_pull_request_v2(c: Context[PullRequestWithContent]) -> Mapping[str, Any]:
+def record_pull_request(c: Context[PullRequestReport]) -> Mapping[str, Any]:
     """Record the task's pull request, replacing any earlier record.
 
     The recorded commits of the pull request are kept if its number and submission are unchanged and the step names no
@@ -222,7 +222,7 @@ def record_pull_request_v2(c: Context[PullRequestWithContent]) -> Mapping[str, A
 
 
 @inputs
-class ChangeRequestV2(Inputs, frozen=True):
+class ChangeRequest(Inputs, frozen=True):
     """Says which changes a person or a check at the forge requests for the task's accepted commit."""
 
     task: str
@@ -246,7 +246,7 @@ class ChangeRequestV2(Inputs, frozen=True):
 
 
 @effect
-def request_changes_v2(c: Context[ChangeRequestV2]) -> Mapping[str, Any]:
+def request_changes(c: Context[ChangeRequest]) -> Mapping[str, Any]:
     """Record a rejection with its comments, and open the task again. Keep the submission's summary and approvals.
 
     A failed check counts as a failed attempt. A review does not, but after ten rounds of reviews the task waits for a
@@ -364,7 +364,7 @@ def _mark_task_stuck_after_pull_ended(c: Context[PullRequestClosure], pull_state
 
 
 @effect
-def record_forge_merge_v2(c: Context[PullRequestMerge]) -> Mapping[str, Any]:
+def record_forge_merge(c: Context[PullRequestMerge]) -> Mapping[str, Any]:
     """Mark the task as merged, with the submission that its pull request contained.
 
     End the task's running attempt, if there is one.

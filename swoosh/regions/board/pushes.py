@@ -90,7 +90,7 @@ def push_permitted(c: Context[PushedCommit | FailedPush]) -> Verdict:
 
 
 @effect
-def allow_push_v2(c: Context[UnpushedCommit]) -> Mapping[str, Any]:
+def allow_push(c: Context[UnpushedCommit]) -> Mapping[str, Any]:
     """Record that the withheld submission may be pushed to the shared remote.
 
     The submission still needs to be approved.

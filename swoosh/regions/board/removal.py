@@ -17,7 +17,7 @@ from swoosh import limits, retention
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.hlc import format_timestamp
 from swoosh.inputs import HasTask, Inputs, check_distinct
-from swoosh.regions.board.editing import RevisionsWithCommands
+from swoosh.regions.board.editing import Revisions
 from swoosh.regions.board.fields import check_task_ids
 from swoosh.regions.board.tasks import refuse_unknown_task, replace_tasks
 from swoosh.removed_tasks import describe_removed_task_refusal, strip_task_after_retention
@@ -132,7 +132,7 @@ def remove_tasks(c: Context[OldTasks]) -> Mapping[str, Any]:
 
 
 @guard
-def task_kept(c: Context[HasTask | RevisionsWithCommands]) -> Verdict:
+def task_kept(c: Context[HasTask | Revisions]) -> Verdict:
     """Reads the task or tasks that the step names; refuses one that was removed after the retention period."""
     sent = c.inputs
     for name in [sent.task] if hasattr(sent, "task") else [each.id for each in sent.tasks]:

@@ -41,7 +41,7 @@ task being blocked ten times as well.
 
 
 @inputs
-class SetbackWithCause(Inputs, frozen=True):
+class TaskReopening(Inputs, frozen=True):
     """Says why a task is reopened."""
 
     task: str
@@ -102,7 +102,7 @@ def task_reopenable(c: Context[HasTaskAndCommit]) -> Verdict:
 
 
 @effect
-def reopen_task_v3(c: Context[SetbackWithCause]) -> Mapping[str, Any]:
+def reopen_task(c: Context[TaskReopening]) -> Mapping[str, Any]:
     """Reopen the task after a conflict, after a failure, or simply for another attempt.
 
     If the task fails in combination with another task, each of the two records the other's id. The caller need not have
@@ -119,7 +119,7 @@ def reopen_task_v3(c: Context[SetbackWithCause]) -> Mapping[str, Any]:
     return {"tasks": board}
 
 
-def _reopen_after_conflict(c: Context[SetbackWithCause]) -> BoardTask:
+def _reopen_after_conflict(c: Context[TaskReopening]) -> BoardTask:
     """Reopen the task named in the proposal, because its submission has a merge conflict. Return the reopened task.
 
     If an earlier attempt had the same conflict, count a failed attempt.
@@ -142,7 +142,7 @@ def _reopen_after_conflict(c: Context[SetbackWithCause]) -> BoardTask:
     return count_free_retry(usage.mark_stuck_if_budget_spent(waiting, rules, c.now_ms), sent.reason)
 
 
-def _reopen_without_counting_failure(c: Context[SetbackWithCause]) -> BoardTask:
+def _reopen_without_counting_failure(c: Context[TaskReopening]) -> BoardTask:
     """Reopen the task named in the proposal without counting a failed attempt. Return the reopened task.
 
     If an operator signs, the task's counts of failures and of free retries are reset. A stuck or finished task that has

@@ -115,7 +115,7 @@ def task_returnable(c: Context[HasTask]) -> Verdict:
 
 
 @effect
-def return_task_v4(c: Context[AttemptEnd]) -> Mapping[str, Any]:
+def return_task(c: Context[AttemptEnd]) -> Mapping[str, Any]:
     """Record the attempt, and open the task again. It waits for a person instead if its agent has asked a question, or
     if its tries, its budget or its free retries are used up."""
     task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules

@@ -32,7 +32,7 @@ class RunnerProblemInput(Inputs, frozen=True):
 
 
 @inputs
-class RunnerReportV2(Inputs, frozen=True):
+class RunnerReport(Inputs, frozen=True):
     """Describes the signer as a runner, and replaces its previous report."""
 
     lease_ms: Annotated[int, Meta(ge=0, le=LEASE_MS_MAX)]
@@ -70,7 +70,7 @@ def runners_enabled(c: Context[object]) -> Verdict:
 
 
 @effect
-def record_runner_v2(c: Context[RunnerReportV2]) -> Mapping[str, Any]:
+def record_runner(c: Context[RunnerReport]) -> Mapping[str, Any]:
     """Record the signer's report. Make it the active runner if it asks for that, unless another is active and at least
     as ready. If there are too many runners, remove the one whose lease ends first.
     """

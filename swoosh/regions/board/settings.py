@@ -37,7 +37,7 @@ class BoardSettings(Inputs, frozen=True):
 
 
 @effect
-def set_task_rules_v3(c: Context[BoardSettings]) -> Mapping[str, Any]:
+def set_task_rules(c: Context[BoardSettings]) -> Mapping[str, Any]:
     """Change the board's rules that the inputs name. Tasks keep the verdicts that they have."""
     board, changes = c.regions.tasks, {name: value for name, value in asdict(c.inputs).items() if value is not UNSET}
     return {"tasks": _replace_rules(board, replace(board.rules, **changes))}

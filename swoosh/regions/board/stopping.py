@@ -38,7 +38,7 @@ def agents_unpaused(c: Context[object]) -> Verdict:
 
 
 @effect
-def pause_agents_v2(c: Context[PauseRequest]) -> Mapping[str, Any]:
+def pause_agents(c: Context[PauseRequest]) -> Mapping[str, Any]:
     """Record that the agents are paused."""
     board = c.regions.tasks
     now = c.inputs.now or bool(board.rules.paused and board.rules.paused.now)
@@ -120,7 +120,7 @@ def task_unfinished(c: Context[HasTask]) -> Verdict:
 
 
 @effect
-def drop_task_v2(c: Context[TaskReturn]) -> Mapping[str, Any]:
+def drop_task(c: Context[TaskReturn]) -> Mapping[str, Any]:
     """Drop the task, and end its attempt if there is one. No other task waits for it any more."""
     task = drop(get_proposal_task(c), c.inputs.reason, c.now_ms)
     return {"tasks": attempts.store_task_and_interrupt_attempt(c, task, c.inputs.reason)}

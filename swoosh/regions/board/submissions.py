@@ -125,7 +125,7 @@ class RemarkReplyInput(Inputs, frozen=True):
 
 
 @inputs
-class SubmissionWithReplies(TaskWork, frozen=True):
+class TaskSubmission(TaskWork, frozen=True):
     """Submits a commit, or the address of a result outside the repository, and says how the work was tested."""
 
     holds: SubmissionNotes = ()
@@ -190,7 +190,7 @@ def proposal_fits(c: Context[_AnySubmission]) -> Verdict:
 
 
 @effect
-def finish_task_with_evidence_v3(c: Context[SubmissionWithReplies]) -> Mapping[str, Any]:
+def finish_task(c: Context[TaskSubmission]) -> Mapping[str, Any]:
     """Record the submission and its attempt. The task is accepted at once if the board needs no approvals, and has
     no council.
 
@@ -216,7 +216,7 @@ def finish_task_with_evidence_v3(c: Context[SubmissionWithReplies]) -> Mapping[s
         return {"tasks": attempts.record_ended_attempt(c, restored, record, sent.attempt)}
     plan = goals.convert_to_proposed_tasks(sent.proposal)
     # Earlier statecharts could add an outsider's goal with auto_accept.
-    needs_person = task.goal and (not task.goal.auto_accept or (task.outside and c.chart_version >= 10))
+    needs_person = task.goal and (not task.goal.auto_accept or task.outside)
     holds = (PLAN_HOLD_REASON, *sent.holds) if plan and needs_person else sent.holds
     is_accepted = not holds and (plan or not (c.regions.tasks.rules.approvals or c.regions.council.board))
     submitted = replace(
@@ -238,7 +238,7 @@ def finish_task_with_evidence_v3(c: Context[SubmissionWithReplies]) -> Mapping[s
     return {"tasks": board}
 
 
-def _restore_submission(c: Context[SubmissionWithReplies], task: BoardTask, returned: ReturnedSubmission) -> BoardTask:
+def _restore_submission(c: Context[TaskSubmission], task: BoardTask, returned: ReturnedSubmission) -> BoardTask:
     """Return ``task`` with its ``returned`` submission, which is accepted again if its approvals still suffice."""
     sent = c.inputs
     authors = dict(task.authors or {})

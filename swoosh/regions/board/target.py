@@ -102,7 +102,7 @@ class TargetReset(Inputs, frozen=True):
 
 
 @effect
-def reset_target_v2(c: Context[TargetReset]) -> Mapping[str, Any]:
+def reset_target(c: Context[TargetReset]) -> Mapping[str, Any]:
     """Record the target's commit and the discarded tip. Open or drop the named tasks that are merged or accepted.
     Tasks that were removed after the retention period are always dropped."""
     board, sent = c.regions.tasks, c.inputs

@@ -54,7 +54,7 @@ NewLineComments = Annotated[tuple[LineCommentInput, ...], Meta(max_length=limits
 
 
 @inputs
-class VerdictWithCommands(Inputs, frozen=True):
+class TaskVerdict(Inputs, frozen=True):
     """Gives a verdict on exactly the named commit (or evidence) of a task."""
 
     task: str
@@ -142,7 +142,7 @@ def plan_fits(c: Context[_AnyVerdict]) -> Verdict:
 
 
 @effect
-def judge_task_v5(c: Context[VerdictWithCommands]) -> Mapping[str, Any]:
+def judge_task(c: Context[TaskVerdict]) -> Mapping[str, Any]:
     """Record the verdict, and remove the verdicts of revoked identities.
 
     A rejection counts the attempt as failed, and reopens the task. An operator's approval accepts the task. Enough

@@ -13,7 +13,7 @@ from msgspec import UNSET, Meta, UnsetType, field
 from msgspec.structs import asdict, replace
 
 from swoosh import briefs, budgets, limits
-from swoosh.catalog import Context, effect, inputs
+from swoosh.catalog import Context, retired
 from swoosh.council_description import list_certified_members
 from swoosh.hashing import is_commit, is_hex
 from swoosh.inputs import (
@@ -64,7 +64,7 @@ LEASE_MS_MAX = 24 * 3600 * 1000
 Labels = Annotated[tuple[Word, ...], Meta(max_length=limits.LABELS_MAX)]
 
 
-@inputs
+@retired("inputs", until=10)
 class Presence(Inputs, frozen=True):
     """Announces the signer's pool of agents, and replaces that signer's previous announcement."""
 
@@ -85,7 +85,7 @@ class Presence(Inputs, frozen=True):
         check_member("role", self.role, AttemptRole)
 
 
-@effect
+@retired("effect", until=10)
 def record_presence(c: Context[Presence]) -> Mapping[str, Any]:
     """Record the signer's pool of agents, and remove the pools that have left or whose lease has expired.
 
@@ -110,7 +110,7 @@ class RunnerProblemInput(Inputs, frozen=True):
     """A command of your choice that helps on the runner. It is only shown. Empty means none."""
 
 
-@inputs
+@retired("inputs", until=10)
 class RunnerReport(Inputs, frozen=True):
     """Describes the signer as a runner, and replaces its previous report."""
 
@@ -131,7 +131,7 @@ class RunnerReport(Inputs, frozen=True):
         check_distinct("problems", tuple(each.code for each in self.problems))
 
 
-@effect
+@retired("effect", until=10)
 def record_runner(c: Context[RunnerReport]) -> Mapping[str, Any]:
     """Record the signer's report. Make it the active runner if it asks for that, unless another is active and at least
     as ready. If there are too many runners, remove the one whose lease ends first.
@@ -472,7 +472,7 @@ class EvidenceRunInput(Inputs, frozen=True):
     """How long those runs took, in milliseconds. 0 if the result was already known."""
 
 
-@inputs
+@retired("inputs", until=10)
 class SubmissionWithEvidence(TaskWork, frozen=True):
     """Submits a commit, or the address of a result outside the repository, and says how the work was tested."""
 
@@ -721,7 +721,7 @@ def find_signer_council_role(c: Context[object]) -> str | UnsetType:
     return next((member.role for member in members if member.principal == c.principal), UNSET)
 
 
-@effect
+@retired("effect", until=10)
 def finish_task_with_evidence_v2(c: Context[SubmissionWithEvidence]) -> Mapping[str, Any]:
     """Record the submission and its attempt. The task is accepted at once if the board needs no approvals, and has
     no council.
@@ -782,7 +782,7 @@ EventTimeMs = Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
 ForgeEventTimes = Annotated[dict[Word, EventTimeMs], Meta(max_length=limits.FORGE_EVENTS_KEPT)]
 
 
-@inputs
+@retired("inputs", until=10)
 class ChangeRequest(Inputs, frozen=True):
     """Says which changes a person or a check at the forge requests for the task's accepted commit."""
 
@@ -900,7 +900,7 @@ def build_verdict_history_entry(c: Context[_HasReview], verdict: str, by: str) -
 APPROVE, REJECT = "approve", "reject"
 
 
-@effect
+@retired("effect", until=10)
 def request_changes(c: Context[ChangeRequest]) -> Mapping[str, Any]:
     """Record a rejection with its comments, count the attempt as failed, and open the task again."""
     task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules

@@ -10,7 +10,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from swoosh import limits
-from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.guards import is_revoked, signed_by_operator
 from swoosh.hashing import is_commit
 from swoosh.inputs import Inputs, OptionalText, Text, check_distinct
@@ -47,7 +47,7 @@ class NewTask(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         check_distinct("after", self.after)
 
 
-@inputs
+@retired("inputs", until=4)
 class NewTasks(Inputs, frozen=True):
     """Tasks to add to the board. They may depend on each other."""
 
@@ -57,7 +57,7 @@ class NewTasks(Inputs, frozen=True):
         check_distinct("tasks", tuple(task.id for task in self.tasks))
 
 
-@inputs
+@retired("inputs", until=4)
 class TaskLease(Inputs, frozen=True):
     """Extends a claim, and may say how the work goes."""
 
@@ -66,7 +66,7 @@ class TaskLease(Inputs, frozen=True):
     note: OptionalText = ""
 
 
-@inputs
+@retired("inputs", until=4)
 class TaskReopening(Inputs, frozen=True):
     """Why a task is open again. With ``commit``, only while that commit is accepted and not merged.
 
@@ -83,7 +83,7 @@ class TaskReopening(Inputs, frozen=True):
             _check_commit("commit", self.commit)
 
 
-@inputs
+@retired("inputs", until=4)
 class TaskVerdict(Inputs, frozen=True):
     """``approve`` or ``reject`` for exactly this commit (or evidence); a rejection says why."""
 
@@ -99,7 +99,7 @@ class TaskVerdict(Inputs, frozen=True):
             raise ValueError("reason: say what is wrong, so that the next one can mend it")
 
 
-@inputs
+@retired("inputs", until=4)
 class TaskMerge(Inputs, frozen=True):
     """The commit that was accepted, and the one of the target branch that contains it."""
 
@@ -115,7 +115,7 @@ class TaskMerge(Inputs, frozen=True):
 # --- guards and effects -----------------------------------------------------------------------------------------------
 
 
-@guard
+@retired("guard", until=4)
 def tasks_fit(c: Context) -> Verdict:
     """Reads the board and the new tasks; refuses an id that is taken, an unknown dependency, a circle, or too many."""
     held, new = c.regions.tasks.entries, {task.id: task for task in c.inputs.tasks}
@@ -136,7 +136,7 @@ def tasks_fit(c: Context) -> Verdict:
     return refused(*faults) if faults else passed(f"{len(new)} new tasks")
 
 
-@effect
+@retired("effect", until=4)
 def add_tasks(c: Context) -> Mapping[str, Any]:
     """Put the tasks on the board."""
     first = len(c.regions.tasks.entries) + 1
@@ -160,7 +160,7 @@ def add_tasks(c: Context) -> Mapping[str, Any]:
     )
 
 
-@effect
+@retired("effect", until=4)
 def set_task_rules(c: Context) -> Mapping[str, Any]:
     """Change the rules. Tasks keep the verdicts they have."""
     sent = c.inputs
@@ -168,7 +168,7 @@ def set_task_rules(c: Context) -> Mapping[str, Any]:
     return {"tasks": replace(c.regions.tasks, rules=rules)}
 
 
-@effect
+@retired("effect", until=4)
 def take_task(c: Context) -> Mapping[str, Any]:
     """Record the claim. Branch and commit of an earlier one stay, so that work can go on from there."""
     return _changed(
@@ -182,7 +182,7 @@ def take_task(c: Context) -> Mapping[str, Any]:
     )
 
 
-@effect
+@retired("effect", until=4)
 def extend_claim(c: Context) -> Mapping[str, Any]:
     """Extend the claim from now, and record how the work goes."""
     task = _task(c)
@@ -190,7 +190,7 @@ def extend_claim(c: Context) -> Mapping[str, Any]:
     return _put(c, [(c.inputs.task, extended)])
 
 
-@effect
+@retired("effect", until=4)
 def finish_task(c: Context) -> Mapping[str, Any]:
     """Record the work. It awaits its verdicts, if the rules want any."""
     sent, accepted = c.inputs, not c.regions.tasks.rules.approvals
@@ -206,14 +206,14 @@ def finish_task(c: Context) -> Mapping[str, Any]:
     )
 
 
-@effect
+@retired("effect", until=4)
 def return_task(c: Context) -> Mapping[str, Any]:
     """Open the task again. A claim that ended by itself counts as a failure."""
     gone = c.principal != _task(c).owner and not signed_by_operator(c)
     return _reopened(c, failed=c.inputs.failed or gone)
 
 
-@effect
+@retired("effect", until=3)
 def judge_task(c: Context) -> Mapping[str, Any]:
     """Record the verdict. One rejection opens the task again; an operator's approval is enough by itself."""
     task, sent = _task(c), c.inputs
@@ -226,7 +226,7 @@ def judge_task(c: Context) -> Mapping[str, Any]:
     return _put(c, [(sent.task, replace(task, verdicts=verdicts))])
 
 
-@effect
+@retired("effect", until=4)
 def judge_task_v2(c: Context) -> Mapping[str, Any]:
     """Record the verdict, and forget those of revoked identities. One rejection opens the task again; an operator's
     approval is enough by itself."""
@@ -236,13 +236,13 @@ def judge_task_v2(c: Context) -> Mapping[str, Any]:
     return judge_task(c._replace(regions=replace(c.regions, **board)))
 
 
-@effect
+@retired("effect", until=4)
 def record_merge(c: Context) -> Mapping[str, Any]:
     """Record the commit of the target branch that contains the work."""
     return _changed(c, state="MERGED", merged=c.inputs.merged)
 
 
-@effect
+@retired("effect", until=4)
 def reopen_task(c: Context) -> Mapping[str, Any]:
     """Open the task again. A person who does not call it a failure clears the earlier ones."""
     if signed_by_operator(c) and not c.inputs.failed:
@@ -250,7 +250,7 @@ def reopen_task(c: Context) -> Mapping[str, Any]:
     return _reopened(c, failed=c.inputs.failed)
 
 
-@effect
+@retired("effect", until=4)
 def drop_task(c: Context) -> Mapping[str, Any]:
     """Take the task off the board. Nothing waits for it any more."""
     return _changed(c, state="DROPPED", note=c.inputs.reason, expires_ms=0)

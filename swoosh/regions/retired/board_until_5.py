@@ -10,7 +10,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 from msgspec.structs import asdict, replace
 
 from swoosh import budgets, limits
-from swoosh.catalog import Context, effect, inputs
+from swoosh.catalog import Context, retired
 from swoosh.guards import is_revoked, signed_by_operator
 from swoosh.hashing import is_commit, is_hex
 from swoosh.inputs import Count, Inputs, OptionalText, Text, Word, check_distinct, check_hashes, check_member
@@ -71,7 +71,7 @@ Number = Annotated[int, Meta(ge=1, le=limits.COUNT_MAX)]
 # --- inputs -----------------------------------------------------------------------------------------------------------
 
 
-@inputs
+@retired("inputs", until=5)
 class TaskText(Inputs, frozen=True):
     """What a task says from now on; see ``NewTask``."""
 
@@ -128,7 +128,7 @@ class _TaskVerdict(Inputs, frozen=True):
             raise ValueError("reason: say what is wrong, so that the next one can mend it")
 
 
-@inputs
+@retired("inputs", until=5)
 class TaskDelay(Inputs, frozen=True):
     """Why an accepted commit is not merged yet; empty if nothing is in the way any more."""
 
@@ -182,7 +182,7 @@ class PlannedTask(TaskDraft, frozen=True):
             raise ValueError("auto_accept: name it only together with goal")
 
 
-@inputs
+@retired("inputs", until=5)
 class PlannedTasks(Inputs, frozen=True):
     """Tasks to add to the board. They may depend on each other."""
 
@@ -218,7 +218,7 @@ class Revision(Struct, frozen=True, forbid_unknown_fields=True):
         return bool(self.drop) or any(each is not UNSET for each in (self.title, self.text, self.after))
 
 
-@inputs
+@retired("inputs", until=5)
 class Revisions(Inputs, frozen=True):
     """Changes to tasks, all or none."""
 
@@ -264,7 +264,7 @@ class AttemptReport(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             check_hashes("transcript", self.transcript)
 
 
-@inputs
+@retired("inputs", until=5)
 class TaskSubmission(_TaskWork, frozen=True):
     """A commit and its branch, or else the address of a result that is not in the repository.
 
@@ -293,7 +293,7 @@ class NewComment(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     removed: bool = False
 
 
-@inputs
+@retired("inputs", until=5)
 class SignedVerdict(_TaskVerdict, frozen=True):
     """``approve`` or ``reject`` for exactly this commit (or evidence); a rejection says why.
 
@@ -312,7 +312,7 @@ class SignedVerdict(_TaskVerdict, frozen=True):
         _check_signature(self.signature)
 
 
-@inputs
+@retired("inputs", until=5)
 class TaskSetback(_TaskReopening, frozen=True):
     """Why a task is open again. With ``commit``, only while that commit is accepted and not merged.
 
@@ -336,7 +336,7 @@ class TaskSetback(_TaskReopening, frozen=True):
             _check_ids("fails_with", self.fails_with)
 
 
-@inputs
+@retired("inputs", until=5)
 class DeliveryRule(Inputs, frozen=True):
     """The kind of ``forge`` that gets pull requests; see ``Delivery``. Without one, SWOOSH merges by itself."""
 
@@ -353,7 +353,7 @@ class DeliveryRule(Inputs, frozen=True):
         return Delivery(self.forge, self.reopens) if self.forge else UNSET
 
 
-@inputs
+@retired("inputs", until=5)
 class PullRequestReport(Inputs, frozen=True):
     """The task's pull request, the submission that it has, and whether it has been closed without a merge."""
 
@@ -372,20 +372,20 @@ class PullRequestReport(Inputs, frozen=True):
 # --- guards and effects -----------------------------------------------------------------------------------------------
 
 
-@effect
+@retired("effect", until=5)
 def edit_task(c: Context) -> Mapping[str, Any]:
     """Replace the title and the text."""
     sent = c.inputs
     return _put(c, [(sent.task, replace(_task(c), title=sent.title, text=sent.text, outside=sent.outside))])
 
 
-@effect
+@retired("effect", until=5)
 def delay_merge(c: Context) -> Mapping[str, Any]:
     """Record why the work has to wait."""
     return _put(c, [(c.inputs.task, replace(_task(c), delay=c.inputs.reason))])
 
 
-@effect
+@retired("effect", until=5)
 def add_tasks_v2(c: Context) -> Mapping[str, Any]:
     """Put the tasks on the board. Those of an agent are counted, and name it."""
     board, sent = c.regions.tasks, c.inputs.tasks
@@ -396,7 +396,7 @@ def add_tasks_v2(c: Context) -> Mapping[str, Any]:
     return {"tasks": _with_new(board, new, c.now_ms)}
 
 
-@effect
+@retired("effect", until=5)
 def revise_tasks(c: Context) -> Mapping[str, Any]:
     """Change the tasks as each revision says."""
     board = c.regions.tasks
@@ -404,7 +404,7 @@ def revise_tasks(c: Context) -> Mapping[str, Any]:
     return _put(c, ((name, _within_budget(board.rules, task, c.now_ms)) for name, task in revised))
 
 
-@effect
+@retired("effect", until=5)
 def finish_task_v2(c: Context) -> Mapping[str, Any]:
     """Record the submission and its attempt. One that is held awaits a person, also if no approval is needed. So does
     a proposed plan, unless its goal accepts it unreviewed."""
@@ -418,7 +418,7 @@ def finish_task_v2(c: Context) -> Mapping[str, Any]:
     return {"tasks": _with_proposal(board, sent.task, sent.proposal, c.now_ms)}
 
 
-@effect
+@retired("effect", until=5)
 def return_task_v2(c: Context) -> Mapping[str, Any]:
     """Record the attempt, and open the task again, or let it wait for a person."""
     task, sent = _task(c), c.inputs
@@ -435,7 +435,7 @@ def return_task_v2(c: Context) -> Mapping[str, Any]:
     return _ended(c, _amended(c, _reopened(c, failed=failed), **changes), attempt, sent.attempt)
 
 
-@effect
+@retired("effect", until=5)
 def record_attempt(c: Context) -> Mapping[str, Any]:
     """Add the record of a review, or complete that of an attempt which was interrupted."""
     task, sent = _task(c), c.inputs
@@ -453,7 +453,7 @@ def record_attempt(c: Context) -> Mapping[str, Any]:
     return _charged(c, _put(c, [(sent.task, replace(task, attempts=attempts))]), more, attempt.ended_ms)
 
 
-@effect
+@retired("effect", until=5)
 def judge_task_v3(c: Context) -> Mapping[str, Any]:
     """Record the verdict. A rejection fails the attempt. Only an operator's approval accepts a held submission."""
     task = _task(c)
@@ -471,7 +471,7 @@ def judge_task_v3(c: Context) -> Mapping[str, Any]:
     return {"tasks": _with_plan_added(board, c.inputs.task, c.now_ms)}
 
 
-@effect
+@retired("effect", until=5)
 def reopen_task_v2(c: Context) -> Mapping[str, Any]:
     """Open the task again. A conflict leaves its failures as they are. Tasks that fail together name each other.
     An operator who opens a stuck or finished task that has spent its budget gives it a new one.
@@ -496,7 +496,7 @@ def reopen_task_v2(c: Context) -> Mapping[str, Any]:
     return _put(c, [(name, _failing_with(board[name], other)) for name, other in pairs])
 
 
-@effect
+@retired("effect", until=5)
 def reset_target(c: Context) -> Mapping[str, Any]:
     """Record the target's commit and the discarded tip. Open or drop the named tasks that are merged or accepted."""
     sent, queue, board = c.inputs, _queue(c), c.regions.tasks.entries
@@ -508,14 +508,14 @@ def reset_target(c: Context) -> Mapping[str, Any]:
     return _with_queue(c, reset, [(name, _taken_back(c, task)) for name, task in lost])
 
 
-@effect
+@retired("effect", until=5)
 def set_delivery(c: Context) -> Mapping[str, Any]:
     """Record how accepted work is delivered."""
     board = c.regions.tasks
     return {"tasks": replace(board, rules=replace(board.rules, delivery=c.inputs.delivery))}
 
 
-@effect
+@retired("effect", until=5)
 def record_pull_request(c: Context) -> Mapping[str, Any]:
     """Record the pull request, in place of an earlier one."""
     sent = c.inputs

@@ -9,7 +9,7 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import asdict, replace
 
 from swoosh import budgets, limits
-from swoosh.catalog import Context, effect
+from swoosh.catalog import Context, retired
 from swoosh.guards import is_revoked, signed_by_operator
 from swoosh.state import (
     PRIORITY_NORMAL,
@@ -183,7 +183,7 @@ def move_to_state(task: BoardTask, state: str, now_ms: int) -> BoardTask:
     return replace(task, state=state, since_ms=now_ms, delay="")
 
 
-@effect
+@retired("effect", until=6)
 def finish_task_with_evidence(c: Context) -> Mapping[str, Any]:
     """Record the submission and its attempt. The task is accepted at once if the board needs no approvals.
 
@@ -277,7 +277,7 @@ def mark_last_attempt(task: BoardTask, outcome: str, reason: str) -> tuple[Attem
     return replace_attempt(task, last, replace(last, outcome=outcome, reason=reason[:REASON_CHARS_KEPT]))
 
 
-@effect
+@retired("effect", until=6)
 def judge_task_v4(c: Context) -> Mapping[str, Any]:
     """Record the verdict, and forget those of revoked identities.
 

@@ -9,7 +9,7 @@ from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict, replace
 
 from swoosh import briefs, budgets, limits
-from swoosh.catalog import Context, effect, inputs
+from swoosh.catalog import Context, retired
 from swoosh.council_description import list_certified_members
 from swoosh.hashing import is_commit
 from swoosh.inputs import Count, Inputs, OptionalText, check_hashes, check_member
@@ -132,7 +132,7 @@ class CriterionInput(Inputs, frozen=True):
         check_task_ids("tasks", *self.tasks)
 
 
-@inputs
+@retired("inputs", until=8)
 class BriefVerification(Inputs, frozen=True):
     """Reports how far ``commit`` meets a ``revision`` of the brief that ``task`` verifies.
 
@@ -298,7 +298,7 @@ def replace_brief(goal: BoardTask, brief: Brief) -> BoardTask:
     return replace(goal, goal=replace(goal.goal or Goal(), brief=brief))
 
 
-@effect
+@retired("effect", until=8)
 def record_verification(c: Context) -> Mapping[str, Any]:
     """Store the results with the brief, and finish the verification. If a criterion is unmet or was missed, open the
     brief for another plan, or ask a person if it has already been planned again three times."""

@@ -9,7 +9,7 @@ from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import asdict, replace
 
 from swoosh import briefs, budgets, limits
-from swoosh.catalog import Context, effect, inputs
+from swoosh.catalog import Context, retired
 from swoosh.guards import signed_by_operator
 from swoosh.inputs import Inputs, OptionalText, Text, Word, check_distinct
 from swoosh.state import (
@@ -48,7 +48,7 @@ _BOARD_WIDE_CAUSES = (
 FREE_RETRIES_MAX = 30
 
 
-@inputs
+@retired("inputs", until=9)
 class BoardRules(Inputs, frozen=True):
     """Sets the board's branches, its check, and how many approvals and tries a task has.
 
@@ -68,7 +68,7 @@ class BoardRules(Inputs, frozen=True):
     """The retry limit that you choose: after this many failed attempts, a task waits for a person."""
 
 
-@effect
+@retired("effect", until=9)
 def edit_task_v2(c: Context) -> Mapping[str, Any]:
     """Replace the title and the text, and the details of the issue if the task has some."""
     task, sent = get_proposal_task(c), c.inputs
@@ -79,7 +79,7 @@ def edit_task_v2(c: Context) -> Mapping[str, Any]:
     return {"tasks": store_proposal_task(c, edited)}
 
 
-@effect
+@retired("effect", until=9)
 def set_task_rules_v2(c: Context) -> Mapping[str, Any]:
     """Replace the board's base branch, target branch, check, approvals and tries, and keep its other rules.
 
@@ -89,7 +89,7 @@ def set_task_rules_v2(c: Context) -> Mapping[str, Any]:
     return {"tasks": _replace_rules(board, replace(board.rules, **asdict(c.inputs)))}
 
 
-@effect
+@retired("effect", until=9)
 def return_task_v3(c: Context) -> Mapping[str, Any]:
     """Record the attempt, and open the task again. It waits for a person instead if its agent has asked a question, or
     if its tries, its budget or its free retries are used up."""
@@ -118,7 +118,7 @@ def return_task_v3(c: Context) -> Mapping[str, Any]:
     return {"tasks": board}
 
 
-@effect
+@retired("effect", until=9)
 def allow_push(c: Context) -> Mapping[str, Any]:
     """Record that the withheld submission may be pushed to the shared remote.
 
@@ -130,7 +130,7 @@ def allow_push(c: Context) -> Mapping[str, Any]:
     return {"tasks": store_proposal_task(c, replace(task, unpushed=allowed))}
 
 
-@effect
+@retired("effect", until=9)
 def record_merge_v2(c: Context) -> Mapping[str, Any]:
     """Mark the task as merged, and record the commit of the target branch that contains its work.
 
@@ -151,7 +151,7 @@ def record_merge_v2(c: Context) -> Mapping[str, Any]:
     return {"tasks": store_proposal_task(c, merged)}
 
 
-@effect
+@retired("effect", until=9)
 def record_forge_merge(c: Context) -> Mapping[str, Any]:
     """Mark the task as merged, with the submission that its pull request contained.
 
@@ -176,14 +176,14 @@ def record_forge_merge(c: Context) -> Mapping[str, Any]:
     return {"tasks": store_task_and_interrupt_attempt(c, merged, f"pull request {sent.number} was merged")}
 
 
-@effect
+@retired("effect", until=9)
 def pause_agents(c: Context) -> Mapping[str, Any]:
     """Record that the agents are paused."""
     board = c.regions.tasks
     return {"tasks": replace(board, rules=replace(board.rules, paused=AgentPause(c.now_ms, c.inputs.now)))}
 
 
-@effect
+@retired("effect", until=9)
 def revise_brief(c: Context) -> Mapping[str, Any]:
     """Store the new revision, and open the brief for another plan. Its tasks that have not begun wait for that plan.
 
@@ -577,7 +577,7 @@ class NewTaskInput(Inputs, frozen=True):
             raise ValueError("acceptance: leave it out for a goal, whose result is a plan")
 
 
-@inputs
+@retired("inputs", until=9)
 class TasksWithCommands(Inputs, frozen=True):
     """Lists the tasks to add to the board. They may depend on each other."""
 
@@ -596,7 +596,7 @@ def is_signed_by_agent(c: Context) -> bool:
     return c.signer == c.principal and not {"operator", "proposer:*", "proposer:execution"} & set(c.roles)
 
 
-@effect
+@retired("effect", until=9)
 def add_tasks_v3(c: Context) -> Mapping[str, Any]:
     """Put the tasks on the board. If an agent adds them, count them and record that agent in each."""
     board = c.regions.tasks
@@ -658,7 +658,7 @@ class BriefText(Inputs, frozen=True):
             raise ValueError("auto_accept: leave it out for an outsider's brief, whose plans a person must see")
 
 
-@inputs
+@retired("inputs", until=9)
 class NewBrief(BriefText, frozen=True):
     """Gives a council a new design brief."""
 
@@ -671,7 +671,7 @@ class NewBrief(BriefText, frozen=True):
     """The address of the issue from which you read the brief. Empty means none."""
 
 
-@effect
+@retired("effect", until=9)
 def add_brief(c: Context) -> Mapping[str, Any]:
     """Put the brief on the board as a goal. That of a checklist is finished at once, since it needs no plan."""
     sent = c.inputs

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from swoosh import quorum
-from swoosh.catalog import Context, Verdict, guard, passed, refused
+from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.guards import is_revoked
 
 
-@guard
+@retired("guard", until=2)
 def council_below_quorum(c: Context) -> Verdict:
     """Reads the members and their presence; refuses while a majority is present, or if there are no members."""
     seated, present, cited = _presence(c)
@@ -18,7 +18,7 @@ def council_below_quorum(c: Context) -> Verdict:
     return passed(f"{_count(c)}; {quorum.majority(seated)} are needed to decide anything", facts=cited)
 
 
-@guard
+@retired("guard", until=2)
 def council_quorate(c: Context) -> Verdict:
     """Reads the members and their presence; refuses until a majority of the members is present."""
     seated, present, cited = _presence(c)

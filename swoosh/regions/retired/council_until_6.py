@@ -10,7 +10,7 @@ from msgspec import UNSET, Meta
 from msgspec.structs import replace
 
 from swoosh import facts, limits, pins, quorum, windows
-from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.guards import has_role, is_revoked, said, signed_by_operator
 from swoosh.hlc import duration_text
 from swoosh.inputs import (
@@ -35,7 +35,7 @@ Known = Callable[[str], Identity | None]
 # --- inputs -----------------------------------------------------------------------------------------------------------
 
 
-@inputs
+@retired("inputs", until=5)
 class Profiles(Inputs, frozen=True):
     """The roles to fill, the principals who may vote, how many of them it takes, and whether the cluster asks agents
     to claim the roles."""
@@ -64,7 +64,7 @@ class Ballot(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 Ballots = Annotated[tuple[Ballot, ...], Meta(max_length=limits.ELECTORS_MAX)]
 
 
-@inputs
+@retired("inputs", until=6)
 class Reelection(Inputs, frozen=True):
     """Why all members are removed. Needs votes on the current member set, which may be empty, unless an operator
     signs."""
@@ -78,7 +78,7 @@ class Reelection(Inputs, frozen=True):
         _check_ballots(self.votes)
 
 
-@inputs
+@retired("inputs", until=2)
 class Tooling(Inputs, frozen=True):
     """The pin of every tool (docs/deploy.md#tool-servers-mcp), and the content the council is then ready for."""
 
@@ -98,7 +98,7 @@ class Tooling(Inputs, frozen=True):
 # --- guards and effects -----------------------------------------------------------------------------------------------
 
 
-@guard
+@retired("guard", until=2)
 def agent_eligible(c: Context) -> Verdict:
     """Reads the claimant's identity and the claims; refuses one that is not an agent, or that has another role."""
     vouched = c.principal != c.signer
@@ -114,7 +114,7 @@ def agent_eligible(c: Context) -> Verdict:
     return passed(f"{c.inputs.agent} is an agent{' its node vouches for' if vouched else ''} without a role")
 
 
-@effect
+@retired("effect", until=2)
 def open_election(c: Context) -> Mapping[str, Any]:
     """Start a new election with the given rules."""
     rules = replace(
@@ -127,7 +127,7 @@ def open_election(c: Context) -> Mapping[str, Any]:
     return {"council": _new_election(rules, {})}
 
 
-@effect
+@retired("effect", until=5)
 def begin_election(c: Context) -> Mapping[str, Any]:
     """Start a new election with the given rules. Earlier removals end, unless a node repeats the rules by itself."""
     council = open_election(c)["council"]
@@ -135,7 +135,7 @@ def begin_election(c: Context) -> Mapping[str, Any]:
     return {"council": replace(council, removed=c.regions.council.removed if by_itself else UNSET)}
 
 
-@effect
+@retired("effect", until=6)
 def begin_election_v2(c: Context) -> Mapping[str, Any]:
     """As `begin_election`. But if a node only replaces electors that have left the cluster, the election goes on with
     its claims."""
@@ -147,7 +147,7 @@ def begin_election_v2(c: Context) -> Mapping[str, Any]:
     return {"council": new}
 
 
-@effect
+@retired("effect", until=2)
 def release_role(c: Context) -> Mapping[str, Any]:
     """Open the role again. The number of releases distinguishes a later claim from a repeated one."""
     council, role = c.regions.council, c.inputs.role
@@ -156,7 +156,7 @@ def release_role(c: Context) -> Mapping[str, Any]:
     return {"council": replace(council, claims=claims, releases=releases)}
 
 
-@guard
+@retired("guard", until=3)
 def tools_green_or_unused(c: Context) -> Verdict:
     """Reads what `tools_green` reads; refuses also to pin none where tools are known, unless an operator signs."""
     if c.inputs.pins:
@@ -169,7 +169,7 @@ def tools_green_or_unused(c: Context) -> Verdict:
     return passed("the council uses no tools")
 
 
-@guard
+@retired("guard", until=6)
 def tools_green_or_unused_v2(c: Context) -> Verdict:
     """Reads the facts about tools, and the signer; refuses if a tool does not match its pin. Unless an operator signs,
     it also refuses to pin no tool at all if one was reported within the last day."""
@@ -177,14 +177,14 @@ def tools_green_or_unused_v2(c: Context) -> Verdict:
     return tools_green_or_unused(c if c.inputs.pins else c._replace(stamp_us=c.stamp_us - facts.KEPT_MS * 1000))
 
 
-@effect
+@retired("effect", until=2)
 def eject_member(c: Context) -> Mapping[str, Any]:
     """Remove one member. The others keep their roles as claims, which the new election must certify again."""
     others = {m.role: Claim(m.agent, m.principal) for m in c.regions.council.members if m.role != c.inputs.role}
     return {"council": _new_election(c.regions.council, others)}
 
 
-@effect
+@retired("effect", until=6)
 def unseat_member(c: Context) -> Mapping[str, Any]:
     """Remove one member, and remember that. The others keep their roles as claims, which the new election must certify
     again."""
@@ -193,7 +193,7 @@ def unseat_member(c: Context) -> Mapping[str, Any]:
     return {"council": _with_removed(eject_member(c)["council"], council, taken)}
 
 
-@effect
+@retired("effect", until=6)
 def clear_council(c: Context) -> Mapping[str, Any]:
     """Remove all members and claims."""
     return {"council": _new_election(c.regions.council, {})}

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 
 from swoosh import budgets
 from swoosh.board_council import BoardCouncil, is_task_running
-from swoosh.catalog import Context, Verdict, guard, passed, refused
+from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.council_description import build_board_council
 from swoosh.hlc import format_timestamp
 
 _NO_CYCLE_REASON = "the project has no cycle on the board; `swoosh projects` shows what it waits for"
 
 
-@guard
+@retired("guard", until=7)
 def work_over(c: Context[object]) -> Verdict:
     """Reads the plan's tasks, the members and the time; refuses before the deadline while a task is running, or an
     available member can claim one."""
@@ -29,7 +29,7 @@ def work_over(c: Context[object]) -> Verdict:
     return _require_no_tasks_left_or_deadline_past(council, left, "running or can be claimed")
 
 
-@guard
+@retired("guard", until=7)
 def review_over(c: Context[object]) -> Verdict:
     """Reads the plan's submissions, the members and the time; refuses before the deadline while available members can
     decide one."""
@@ -41,7 +41,7 @@ def review_over(c: Context[object]) -> Verdict:
     return _require_no_tasks_left_or_deadline_past(council, left, "in review by members")
 
 
-@guard
+@retired("guard", until=7)
 def merges_over(c: Context[object]) -> Verdict:
     """Reads the accepted tasks and the time; refuses before the deadline while one is not yet merged, delivered,
     delayed or sent back."""

@@ -8,14 +8,14 @@ from typing import Any
 from msgspec.structs import replace
 
 from swoosh import facts
-from swoosh.catalog import Context, Verdict, effect, guard, passed, refused
+from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.guards import said, signed_by_operator
 from swoosh.merkle import MerkleMap
 
 POOL = "default"
 
 
-@guard
+@retired("guard", until=2)
 def health_facts_green(c: Context) -> Verdict:
     """Reads the project's health fact; refuses unless it is fresh and green."""
     fact = c.fresh("health", c.project)
@@ -29,7 +29,7 @@ def health_facts_green(c: Context) -> Verdict:
     return passed("health is green", facts=(fact.digest,))
 
 
-@guard
+@retired("guard", until=2)
 def health_facts_amber_or_operator(c: Context) -> Verdict:
     """Reads the health fact and the signer; refuses if health is green or unknown, unless an operator signs."""
     if signed_by_operator(c):
@@ -45,7 +45,7 @@ def health_facts_amber_or_operator(c: Context) -> Verdict:
     return passed(f"health is {health.status[:40]}: {health.detail[:200]}", facts=(fact.digest,))
 
 
-@guard
+@retired("guard", until=3)
 def assets_present_or_unneeded(c: Context) -> Verdict:
     """Reads assets, capacity, signer; refuses unless all are CONFIRMED, or none is needed or to be had."""
     held = c.regions.environment
@@ -59,19 +59,19 @@ def assets_present_or_unneeded(c: Context) -> Verdict:
     return passed("the project needs no assets")
 
 
-@effect
+@retired("effect", until=2)
 def record_health(c: Context) -> Mapping[str, Any]:
     """Record that the environment is healthy for the given content."""
     return _moved(c, health="green", basis=c.inputs.content_hash)
 
 
-@effect
+@retired("effect", until=2)
 def record_degradation(c: Context) -> Mapping[str, Any]:
     """Record why the environment is out of service. It is then healthy for no content."""
     return _moved(c, health=c.inputs.reason, basis="")
 
 
-@effect
+@retired("effect", until=2)
 def clear_environment(c: Context) -> Mapping[str, Any]:
     """Remove all assets. The reason is kept until the next allocation."""
     return _moved(c, assets=MerkleMap(), environment_hash="", health=c.inputs.reason, basis="")

@@ -7,10 +7,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from swoosh.catalog import Context, effect
+from swoosh.catalog import Context, retired
 
 
-@effect
+@retired("effect", until=9)
 def record_environment(c: Context) -> Mapping[str, Any]:
     """Record the hash of the environment that was built."""
     return _replace_environment_fields(c, environment_hash=c.inputs.environment_hash)

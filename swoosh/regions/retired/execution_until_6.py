@@ -9,7 +9,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swoosh import limits, quorum, windows
-from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
+from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.guards import has_role, is_revoked, signed_by_operator
 from swoosh.inputs import (
     Address,
@@ -26,7 +26,7 @@ APPROVE, REJECT = "approve", "reject"
 # --- inputs -----------------------------------------------------------------------------------------------------------
 
 
-@inputs
+@retired("inputs", until=5)
 class TaskResult(Inputs, frozen=True):
     """The task that is done, and the addresses of the evidence."""
 
@@ -40,7 +40,7 @@ class TaskResult(Inputs, frozen=True):
 # --- guards and effects -----------------------------------------------------------------------------------------------
 
 
-@effect
+@retired("effect", until=6)
 def lock_plan(c: Context) -> Mapping[str, Any]:
     """Record the plan with its pins, and open every task."""
     sent, beat = c.inputs, windows.beat_index(c.registry)
@@ -59,13 +59,13 @@ def lock_plan(c: Context) -> Mapping[str, Any]:
     return {"execution": replace(_in_window(c), plan=plan, tasks=tasks)}
 
 
-@effect
+@retired("effect", until=6)
 def drop_plan(c: Context) -> Mapping[str, Any]:
     """Remove the plan's pins and tasks. Earlier submissions stay."""
     return {"execution": replace(c.regions.execution, plan=None, tasks=MerkleMap())}
 
 
-@effect
+@retired("effect", until=5)
 def claim_task(c: Context) -> Mapping[str, Any]:
     """Record the claim. It lasts as long as the plan allows."""
     plan = c.regions.execution.plan
@@ -79,21 +79,21 @@ def claim_task(c: Context) -> Mapping[str, Any]:
     return {"execution": _with_task(_in_window(c), c.inputs.task, changes)}
 
 
-@effect
+@retired("effect", until=5)
 def complete_task(c: Context) -> Mapping[str, Any]:
     """Record that the task is done, with its evidence."""
     changes = {"state": "DONE", "evidence": c.inputs.evidence, "expires_beat": 0, "expires_ms": 0}
     return {"execution": _with_task(_in_window(c), c.inputs.task, changes)}
 
 
-@effect
+@retired("effect", until=5)
 def release_task(c: Context) -> Mapping[str, Any]:
     """Open the task again. The number of releases distinguishes a later claim from a repeated one."""
     held = c.regions.execution
     return {"execution": _with_task(held, c.inputs.task, _reopened(held.tasks[c.inputs.task]))}
 
 
-@effect
+@retired("effect", until=6)
 def complete_task_v2(c: Context) -> Mapping[str, Any]:
     """Record that the task is done, with its evidence and the text of its result."""
     done = {"state": "DONE", "owner": c.principal, "last_owner": UNSET, "expires_beat": 0, "expires_ms": 0}
@@ -101,7 +101,7 @@ def complete_task_v2(c: Context) -> Mapping[str, Any]:
     return {"execution": _with_task(_in_window(c), c.inputs.task, {**done, **result})}
 
 
-@guard
+@retired("guard", until=3)
 def reviewer(c: Context) -> Verdict:
     """Reads the members and the signer; refuses unless a member signs, or an operator in a council of one."""
     seats = _seats(c)
@@ -112,14 +112,14 @@ def reviewer(c: Context) -> Verdict:
     return refused(f"{c.principal} is not a member of the council, so it cannot review")
 
 
-@guard
+@retired("guard", until=6)
 def reviewer_v2(c: Context) -> Verdict:
     """Reads the members whose keys are not revoked; refuses unless one of them signs. If at most one is left, an
     operator may sign too."""
     return reviewer(_without_revoked(c))
 
 
-@guard
+@retired("guard", until=3)
 def rejections_threshold(c: Context) -> Verdict:
     """Reads the verdicts, the members, the setting approval_threshold; refuses unless a task has enough rejections."""
     jury, tasks = Jury(c), c.regions.execution.tasks
@@ -130,7 +130,7 @@ def rejections_threshold(c: Context) -> Verdict:
     return passed(f"rejected are {', '.join(rejected[:8])}{' and others' if len(rejected) > 8 else ''}")
 
 
-@guard
+@retired("guard", until=3)
 def approvals_threshold(c: Context) -> Verdict:
     """Reads the verdicts, the members, the setting approval_threshold; refuses unless every task has its approvals."""
     jury, tasks = Jury(c), c.regions.execution.tasks
@@ -140,21 +140,21 @@ def approvals_threshold(c: Context) -> Verdict:
     return passed(f"each of {len(tasks)} tasks has the approvals it needs")
 
 
-@guard
+@retired("guard", until=6)
 def rejections_threshold_v2(c: Context) -> Verdict:
     """Reads the verdicts of members whose keys are not revoked, and the setting approval_threshold; refuses unless a
     task has enough rejections."""
     return rejections_threshold(_without_revoked(c))
 
 
-@guard
+@retired("guard", until=6)
 def approvals_threshold_v2(c: Context) -> Verdict:
     """Reads the verdicts of members whose keys are not revoked, and the setting approval_threshold; refuses unless
     every task has enough approvals."""
     return approvals_threshold(_without_revoked(c))
 
 
-@effect
+@retired("effect", until=6)
 def record_approval(c: Context) -> Mapping[str, Any]:
     """Record the reviewer's latest verdict on each task named."""
     held, word = _in_window(c), Review(c.inputs.verdict, c.inputs.reason)
@@ -163,7 +163,7 @@ def record_approval(c: Context) -> Mapping[str, Any]:
     return {"execution": replace(held, tasks=held.tasks.update(changed))}
 
 
-@effect
+@retired("effect", until=3)
 def reopen_rejected(c: Context) -> Mapping[str, Any]:
     """Open the rejected tasks again, keep the reasons, and remove all verdicts."""
     held, rejected = _in_window(c), Jury(c).decided(REJECT)
@@ -178,13 +178,13 @@ def reopen_rejected(c: Context) -> Mapping[str, Any]:
     return {"execution": replace(held, tasks=held.tasks.update(changed))}
 
 
-@effect
+@retired("effect", until=6)
 def reopen_rejected_v2(c: Context) -> Mapping[str, Any]:
     """Open the rejected tasks again, keep the reasons, and remove all verdicts. A revoked member has no seat."""
     return reopen_rejected(_without_revoked(c))
 
 
-@effect
+@retired("effect", until=6)
 def next_window(c: Context) -> Mapping[str, Any]:
     """Remove the finished plan. The active window stays until work begins in another."""
     held = c.regions.execution

@@ -8,12 +8,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from swoosh import limits, windows
-from swoosh.catalog import Context, effect
+from swoosh.catalog import Context, retired
 from swoosh.merkle import MerkleMap
 from swoosh.state import CouncilResultsRegion, Execution, Plan, Task
 
 
-@effect
+@retired("effect", until=7)
 def lock_plan_v2(c: Context) -> Mapping[str, Any]:
     """Record the plan, with the hashes of the content, members and environment that it is based on, and open all
     its tasks. If a finished task of an earlier plan has the same id as a new task, rename the finished task to

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from swoosh import facts
-from swoosh.catalog import Context, Verdict, guard, passed, refused
+from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.guards import said
 
 
-@guard
+@retired("guard", until=2)
 def policy_clear(c: Context) -> Verdict:
     """Reads the finding fact about the fetched content; refuses while one of severity quarantine is in force."""
     candidate = c.regions.ingestion.candidate

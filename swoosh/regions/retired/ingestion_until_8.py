@@ -8,7 +8,7 @@ from typing import Any, Protocol
 from msgspec.structs import replace
 
 from swoosh import limits
-from swoosh.catalog import Context, effect
+from swoosh.catalog import Context, retired
 from swoosh.inputs import Reason
 from swoosh.state import ContentVersion, IngestionRegion
 
@@ -18,7 +18,7 @@ class _HasSources(Protocol):
     def sources(self) -> tuple[str, ...]: ...
 
 
-@effect
+@retired("effect", until=8)
 def pin_version(c: Context[object]) -> Mapping[str, Any]:
     """Make the fetched and indexed content the project's pinned version, under a new version number that is never
     used again.
@@ -35,14 +35,14 @@ def pin_version(c: Context[object]) -> Mapping[str, Any]:
     )
 
 
-@effect
+@retired("effect", until=8)
 def request_reindex(c: Context[_HasSources]) -> Mapping[str, Any]:
     """Begin the ingestion of a new content version. Replace the project's sources if the inputs name any."""
     sources = _sort_distinct(c.inputs.sources) or c.regions.ingestion.source_set
     return _replace_ingestion_fields(c, source_set=sources, candidate="", validation={}, last_error="")
 
 
-@effect
+@retired("effect", until=8)
 def roll_back_index(c: Context[Reason]) -> Mapping[str, Any]:
     """Pin the earlier content version again, and discard any fetched content that was not pinned yet."""
     held = c.regions.ingestion

@@ -7,11 +7,11 @@ from typing import Annotated
 from msgspec import Meta
 
 from swoosh import limits
-from swoosh.catalog import inputs
+from swoosh.catalog import retired
 from swoosh.inputs import Formation, Inputs, check_distinct, check_names
 
 
-@inputs
+@retired("inputs", until=5)
 class ProjectBrief(Inputs, frozen=True):
     """What the project is for, where its code lives, the roles it will need, and whether the cluster fills them."""
 

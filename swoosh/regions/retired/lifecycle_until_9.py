@@ -8,12 +8,12 @@ from typing import Annotated, Any
 from msgspec import Meta
 
 from swoosh import limits, state
-from swoosh.catalog import Context, effect, inputs
+from swoosh.catalog import Context, retired
 from swoosh.inputs import CouncilFormationWithDescriptions, Inputs, check_distinct, check_names
 from swoosh.schema import SCHEMA_HASH
 
 
-@inputs
+@retired("inputs", until=9)
 class DescribedProject(Inputs, frozen=True):
     """Says what the project is for, where its code lives, which roles it needs, and whether the cluster fills them."""
 
@@ -36,7 +36,7 @@ class DescribedProject(Inputs, frozen=True):
             self.formation.check_beside("planned_roles", self.planned_roles)
 
 
-@effect
+@retired("effect", until=9)
 def create_project(c: Context) -> Mapping[str, Any]:
     """Record the brief, and the chart the project was created under."""
     meta = state.MetaRegion(

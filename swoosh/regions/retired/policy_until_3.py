@@ -8,11 +8,11 @@ from typing import Any
 from msgspec.structs import replace
 
 from swoosh import limits
-from swoosh.catalog import Context, Verdict, effect, guard, passed, refused
+from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.state import PolicyFinding
 
 
-@guard
+@retired("guard", until=2)
 def finding_named(c: Context) -> Verdict:
     """Reads the inputs; refuses a breach without a finding of severity quarantine."""
     grave = [finding for finding in c.inputs.findings if finding.severity == "quarantine"]
@@ -21,13 +21,13 @@ def finding_named(c: Context) -> Verdict:
     return passed(f"{grave[0].rule} at {grave[0].location or 'no place'}: {len(grave)} findings quarantine")
 
 
-@effect
+@retired("effect", until=2)
 def release_quarantine(c: Context) -> Mapping[str, Any]:
     """Remove the findings and record why."""
     return _moved(c, quarantined=False, rationale=c.inputs.reason, findings=())
 
 
-@effect
+@retired("effect", until=2)
 def update_policy(c: Context) -> Mapping[str, Any]:
     """Keep only the findings that the new policy still quarantines."""
     remaining = _still_forbidden(c)
@@ -41,7 +41,7 @@ def update_policy(c: Context) -> Mapping[str, Any]:
     )
 
 
-@effect
+@retired("effect", until=3)
 def apply_policy(c: Context) -> Mapping[str, Any]:
     """Keep only the findings that the new policy still quarantines. The others count as released."""
     remaining = _still_forbidden(c)

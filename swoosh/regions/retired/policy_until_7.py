@@ -10,7 +10,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from swoosh import limits
-from swoosh.catalog import Context, effect, inputs
+from swoosh.catalog import Context, retired
 from swoosh.inputs import Inputs, Text
 
 
@@ -21,7 +21,7 @@ class ReviewedFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     location: Annotated[str, Meta(max_length=limits.ADDRESS_CHARS_MAX)] = ""
 
 
-@inputs
+@retired("inputs", until=7)
 class Release(Inputs, frozen=True):
     """Says why a project may leave quarantine, and lists every finding that a person has reviewed."""
 
@@ -29,7 +29,7 @@ class Release(Inputs, frozen=True):
     findings: Annotated[tuple[ReviewedFinding, ...], Meta(min_length=1, max_length=limits.FINDINGS_MAX)]
 
 
-@effect
+@retired("effect", until=7)
 def release_findings(c: Context[Release]) -> Mapping[str, Any]:
     """End the quarantine: record the reason, and move the recorded findings to the list of released findings."""
     policy = c.regions.policy

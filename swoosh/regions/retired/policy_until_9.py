@@ -9,13 +9,13 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swoosh import limits
-from swoosh.catalog import Context, choice, effect
+from swoosh.catalog import Context, retired
 from swoosh.state import PolicyFinding
 
 CLEAR, QUARANTINED = "CLEAR", "QUARANTINED"
 
 
-@choice
+@retired("choice", until=9)
 def policy_verdict(c: Context) -> str:
     """Return the phase after a policy update: QUARANTINED if the new policy still quarantines a recorded finding,
     and otherwise CLEAR.
@@ -23,7 +23,7 @@ def policy_verdict(c: Context) -> str:
     return QUARANTINED if _list_still_forbidden_findings(c) else CLEAR
 
 
-@effect
+@retired("effect", until=9)
 def release_findings_v2(c: Context) -> Mapping[str, Any]:
     """End the quarantine: record the reason, and move the reviewed findings to the list of released findings."""
     policy = c.regions.policy
@@ -33,7 +33,7 @@ def release_findings_v2(c: Context) -> Mapping[str, Any]:
     )
 
 
-@effect
+@retired("effect", until=9)
 def apply_policy_v2(c: Context) -> Mapping[str, Any]:
     """Keep only the recorded findings that the new policy still quarantines.
 
@@ -53,7 +53,7 @@ def apply_policy_v2(c: Context) -> Mapping[str, Any]:
     )
 
 
-@effect
+@retired("effect", until=9)
 def quarantine(c: Context) -> Mapping[str, Any]:
     """Record the findings that put the project on hold."""
     findings = tuple(

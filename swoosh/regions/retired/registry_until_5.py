@@ -8,13 +8,13 @@ from typing import Any
 from msgspec.structs import replace
 
 from swoosh import principal, proposal
-from swoosh.catalog import Context, effect, inputs
+from swoosh.catalog import Context, retired
 from swoosh.errors import Malformed
 from swoosh.inputs import Count, Inputs
 from swoosh.state import ClusterMember, ClusterRegions
 
 
-@inputs
+@retired("inputs", until=3)
 class Horizon(Inputs, frozen=True):
     """Removes the idempotency keys that a project applied before the log index ``before_index``."""
 
@@ -25,14 +25,14 @@ class Horizon(Inputs, frozen=True):
         _check_project(self.project)
 
 
-@effect
+@retired("effect", until=4)
 def revoke_identity(c: Context) -> Mapping[str, Any]:
     """Mark the key as revoked. It stays in the registry, so that its earlier signatures can still be attributed."""
     held, name = _cluster(c).identities, principal.normalise(c.inputs.principal)
     return {"identities": replace(held, entries=held.entries.set(name, replace(held.entries[name], revoked=True)))}
 
 
-@effect
+@retired("effect", until=5)
 def rejoin_member(c: Context) -> Mapping[str, Any]:
     """Record the incarnation that peers accept from now on."""
     held, node = _cluster(c).members, c.inputs.node

@@ -8,7 +8,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from swoosh import delegation, limits, principal
-from swoosh.catalog import Context, Verdict, effect, guard, passed, refused
+from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.facts import KINDS
 from swoosh.merkle import MerkleMap
 from swoosh.state import ADDED_REGIONS, ClusterRegions, Identity, ProjectRegions
@@ -23,7 +23,7 @@ IDENTITY_ROLES = (
 )
 
 
-@guard
+@retired("guard", until=8)
 def identity_sound(c: Context) -> Verdict:
     """Reads the identities; refuses a malformed or revoked key, an unknown role, and the role policy together with a
     node or provider role."""
@@ -47,7 +47,7 @@ def identity_sound(c: Context) -> Verdict:
     return refused(*faults) if faults else passed(f"{sent.name} may be {', '.join(sent.roles)}")
 
 
-@effect
+@retired("effect", until=8)
 def issue_invitation(c: Context) -> Mapping[str, Any]:
     """Register the invitation, and revoke any unused invitations for the same name."""
     sent = c.inputs
@@ -62,7 +62,7 @@ def issue_invitation(c: Context) -> Mapping[str, Any]:
     return _store_identities(c, {**replaced, principal.normalise(sent.principal): new})
 
 
-@effect
+@retired("effect", until=8)
 def revoke_identity_v2(c: Context) -> Mapping[str, Any]:
     """Mark the key as revoked.
 

@@ -9,13 +9,13 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from swoosh import limits, principal, proposal
-from swoosh.catalog import Context, effect, inputs
+from swoosh.catalog import Context, retired
 from swoosh.errors import Malformed
 from swoosh.inputs import Inputs, Principal, Word, check_distinct
 from swoosh.state import ClusterRegions, Identity
 
 
-@inputs
+@retired("inputs", until=9)
 class NewIdentity(Inputs, frozen=True):
     """Gives a public key, its name, and its roles."""
 
@@ -41,7 +41,7 @@ class NewIdentity(Inputs, frozen=True):
             _check_project_id(project)
 
 
-@effect
+@retired("effect", until=9)
 def add_identity(c: Context) -> Mapping[str, Any]:
     """Register the key. If it is registered already, replace its name, roles and projects."""
     held = _get_cluster_regions(c).identities

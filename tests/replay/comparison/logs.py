@@ -20,8 +20,8 @@ from msgspec.structs import replace
 import swoosh
 from chaos.workload.solo import TERM, Solo
 from swoosh import limits
-from swoosh.catalog import INPUTS
 from swoosh.chart import Chart, load_chart
+from swoosh.inputs import Inputs
 from swoosh.machine import Applied
 from swoosh.outcome import Refused
 
@@ -84,10 +84,16 @@ def released_charts() -> dict[int, Chart]:
     return {int(chart.version): chart._replace(others=tuple(charts)) for chart in charts}
 
 
+def _iter_subclasses(base: type) -> Iterator[type]:
+    for each in base.__subclasses__():
+        yield each
+        yield from _iter_subclasses(each)
+
+
 @contextmanager
 def limits_of(setup: Setup) -> Iterator[None]:
     """Put the log's small limits in the place of the real ones. The types of inputs keep the real ones."""
-    for kind in INPUTS.values():
+    for kind in _iter_subclasses(Inputs):
         msgspec.json.Decoder(kind)  # msgspec reads the limits in a type when it first uses the type, and keeps them
     with ExitStack() as stack:
         for name, value in setup.small_limits.items():
