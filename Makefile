@@ -9,6 +9,10 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # --locked would refuse the lock file wherever the user has configured uv. `make check` tests that it is current.
 UV_SYNC := uv sync --quiet --frozen --compile-bytecode
 
+# Some systems set NAME to the name of the machine. Only the command line may choose these.
+NAME :=
+KIND :=
+
 # Two runs of make in a fresh clone would both create .venv.
 LOCKED := $(if $(shell command -v flock),flock .ci/create-venv)
 
@@ -79,10 +83,9 @@ test-all: $(STAMP) ## Run all checks and test suites, the long simulations and t
 	@$(BIN)/python .ci/steps.py $(if $(FAILED),--failed) \
 	  $(foreach target,test-tools check check-js test-sdk test-system test-extended test-ecosystems test-agents acceptance sim,'make $(target)') \
 	  '.ci/as-new-user test TESTS="-m \"slow or not system\""' \
-	  'make sim-mutants' 'make sim-bootstraps SEEDS=30' 'make compare-rules OPTIONS=--seeds=30' \
-	  'make sim-agents SEEDS=64' 'make sim-agents-mutants' 'make sim-members SEEDS=30' 'make sim-members-mutants' \
-	  'make sim-operations SEEDS=30' 'make sim-operations-mutants' 'make sim-councils SEEDS=30' 'make sim-councils-mutants' \
-	  'make sim-whoosh SEEDS=30' 'make sim-whoosh-mutants'
+	  'make mutants' 'make sim KIND=bootstraps SEEDS=30' 'make compare-rules OPTIONS=--seeds=30' \
+	  'make sim KIND=agents SEEDS=64' 'make mutants KIND=agents' \
+	  $(foreach kind,members operations councils whoosh,'make sim KIND=$(kind) SEEDS=30' 'make mutants KIND=$(kind)')
 
 ##@ More checks and tests
 
@@ -199,57 +202,17 @@ FROM  ?= 0
 SEEDS ?= 300
 NODES ?= 3
 
+# Without KIND, whole nodes are simulated. chaos/simulation/README.md describes the other kinds.
+SIMULATION = $(BIN)/python -m chaos.simulation $(if $(KIND),--$(KIND))
+
 .PHONY: sim
-sim: $(STAMP) ## Simulate whole nodes on virtual time, with faults chosen by a seed (FROM= SEEDS= NODES=)
-	@$(BIN)/python -m chaos.simulation seeds --from $(FROM) --seeds $(SEEDS) --nodes $(NODES)
+sim: $(STAMP) ## Simulate on virtual time, with faults chosen by a seed (KIND=members, bootstraps, operations, agents, councils or whoosh; FROM= SEEDS= NODES=)
+	@$(SIMULATION) seeds --from $(FROM) --seeds $(SEEDS) --nodes $(NODES)
 
-.PHONY: sim-mutants
-sim-mutants: $(STAMP) ## Check that the simulation finds bugs that were planted on purpose
-	@$(BIN)/python -m chaos.simulation mutants
-
-.PHONY: sim-members
-sim-members: $(STAMP) ## Simulate changes of members under all faults (FROM= SEEDS= NODES=)
-	@$(BIN)/python -m chaos.simulation --members seeds --from $(FROM) --seeds $(SEEDS) --nodes $(NODES)
-
-.PHONY: sim-members-mutants
-sim-members-mutants: $(STAMP) ## Check that the directed tests find a planted bug in each rule for changing members
-	@$(BIN)/python -m chaos.simulation --members mutants --seeds 0
-
-.PHONY: sim-bootstraps
-sim-bootstraps: $(STAMP) ## Simulate empty disks, and interrupted, repeated and replayed bootstraps (FROM= SEEDS= NODES=)
-	@$(BIN)/python -m chaos.simulation --bootstraps seeds --from $(FROM) --seeds $(SEEDS) --nodes $(NODES)
-
-.PHONY: sim-operations
-sim-operations: $(STAMP) ## Simulate wrong clocks and low disks with retention and changes of members (FROM= SEEDS= NODES=)
-	@$(BIN)/python -m chaos.simulation --operations seeds --from $(FROM) --seeds $(SEEDS) --nodes $(NODES)
-
-.PHONY: sim-operations-mutants
-sim-operations-mutants: $(STAMP) ## Check that this simulation finds planted bugs in the age of records and the disk's reserve
-	@$(BIN)/python -m chaos.simulation --operations mutants --seeds 0
-
-.PHONY: sim-agents
-sim-agents: $(STAMP) ## Simulate agents and mergers that crash, hang and report false results (FROM= SEEDS=)
-	@$(BIN)/python -m chaos.simulation --agents seeds --from $(FROM) --seeds $(SEEDS)
-
-.PHONY: sim-agents-mutants
-sim-agents-mutants: $(STAMP) ## Check that the agents' simulation finds a planted bug for each guarantee
-	@$(BIN)/python -m chaos.simulation --agents mutants --seeds 300
-
-.PHONY: sim-councils
-sim-councils: $(STAMP) ## Simulate councils on the board, whose members leave, and whose windows close (FROM= SEEDS=)
-	@$(BIN)/python -m chaos.simulation --councils seeds --from $(FROM) --seeds $(SEEDS)
-
-.PHONY: sim-councils-mutants
-sim-councils-mutants: $(STAMP) ## Check that the councils' simulation finds a planted bug for each of their rules
-	@$(BIN)/python -m chaos.simulation --councils mutants --seeds 300
-
-.PHONY: sim-whoosh
-sim-whoosh: $(STAMP) ## Simulate WHOOSH's agents and a forge behind a load balancer that retries (FROM= SEEDS=)
-	@$(BIN)/python -m chaos.simulation --whoosh seeds --from $(FROM) --seeds $(SEEDS)
-
-.PHONY: sim-whoosh-mutants
-sim-whoosh-mutants: $(STAMP) ## Check that this simulation finds planted bugs in the rules for late requests and webhooks
-	@$(BIN)/python -m chaos.simulation --whoosh mutants --seeds 300
+# Directed tests find the bugs of two kinds, so those need no seeds.
+.PHONY: mutants
+mutants: $(STAMP) ## Check that a simulation finds the bugs that were planted on purpose (KIND= as for sim)
+	@$(SIMULATION) mutants $(if $(KIND),--seeds $(if $(filter members operations,$(KIND)),0,300))
 
 .PHONY: sim-hours
 sim-hours: HOURS = 10
@@ -270,7 +233,7 @@ HOURS ?= 2
 
 .PHONY: soak
 soak: $(STAMP) ## Run mixed load for hours, with faults injected singly and in pairs (HOURS= or MINUTES=, SEED= RELEASE= CALM=1)
-	@$(BIN)/python -m chaos soak $(if $(filter file,$(origin MINUTES)),--hours $(HOURS),--minutes $(MINUTES)) \
+	@$(BIN)/python -m chaos soak $(if $(MINUTES),--minutes $(MINUTES),--hours $(HOURS)) \
 	  $(if $(SEED),--seed $(SEED)) $(if $(RELEASE),--release $(RELEASE)) $(if $(CALM),--calm)
 
 FAULT ?= kill
@@ -343,81 +306,12 @@ whoosh-councils: $(STAMP) ## Take 20 councils of WHOOSH's agents through two cyc
 
 ##@ Benchmarks
 
+BENCH_MODULE_scheduling := chaos.bench.scheduling
+BENCH_MODULE_idle       := tests.benchmarks.idle
+
 .PHONY: bench
-bench: $(STAMP) ## Measure CPU time, throughput and latency of three real nodes, beside a release, etcd and Restate (ONLY=cpu, forwarding, secured, systems, headers, paths, callers or polls; QUICK=1; RELEASE=28e94203 compares the CPU with 0.9.0)
-	@$(BIN)/python -m chaos bench $(if $(ONLY),--only $(ONLY)) $(if $(RELEASE),--release $(RELEASE)) $(if $(QUICK),--rounds 1 --seconds 1 --pairs 10)
-
-.PHONY: bench-core
-bench-core: $(STAMP) ## Measure the transitions per second of the pure core, without disk or network
-	@$(BIN)/python -m chaos core
-
-MINUTES ?= 10
-
-.PHONY: bench-steady
-bench-steady: $(STAMP) ## Run ten minutes at 70 % of the peak load and show what grows, then run five times the peak (MINUTES=)
-	@$(BIN)/python -m chaos steady --minutes $(MINUTES)
-
-.PHONY: bench-retention
-bench-retention: $(STAMP) ## Measure whether a store levels off with a retention period, and what removal costs the callers
-	@$(BIN)/python -m chaos retention
-
-.PHONY: bench-restore
-bench-restore: $(STAMP) ## Measure the nodes' memory during the restore of a backup of 500 MB (MEGABYTES=)
-	@$(BIN)/python -m chaos restore $(if $(MEGABYTES),--megabytes $(MEGABYTES))
-
-.PHONY: bench-memory
-bench-memory: $(STAMP) ## Measure a leader's memory with 3,000 closed or idle projects, compared with 300 (PROJECTS=)
-	@$(BIN)/python -m chaos memory $(if $(PROJECTS),--projects $(PROJECTS))
-
-.PHONY: bench-floods
-bench-floods: $(STAMP) ## Measure what a flood from one caller, project or address costs the others, with and without a limit; needs HAProxy (FLOOD= ROUNDS=)
-	@$(BIN)/python -m chaos floods $(if $(FLOOD),--flood $(FLOOD)) $(if $(ROUNDS),--rounds $(ROUNDS))
-
-.PHONY: bench-slow-parts
-bench-slow-parts: $(STAMP) ## Measure what callers notice of slow disks, links and processors, beside etcd; needs root, strace and HAProxy (CONDITION= SYSTEM= SECONDS=, OPTIONS=--help)
-	@$(BIN)/python -m chaos slow-parts $(call given,CONDITION,--condition) $(call given,SYSTEM,--system) $(call given,SECONDS,--seconds) $(OPTIONS)
-
-TRANSITIONS ?= 100000
-
-.PHONY: growth
-growth: $(STAMP) ## Measure what a long history costs (NODES= TRANSITIONS=, or PROJECTS= to generate it)
-	@$(BIN)/python -m chaos growth --nodes $(NODES) --transitions $(TRANSITIONS) $(if $(PROJECTS),--generated $(PROJECTS))
-
-.PHONY: bench-browser
-bench-browser: $(STAMP) ## Measure how soon the page shows a change, and a large board, diff or transcript; needs Chromium
-	@$(BIN)/python -m chaos browser
-
-.PHONY: bench-pages
-bench-pages: $(STAMP) ## Measure how much a node slows down while 50 people look at its page
-	@$(BIN)/python -m chaos pages
-
-.PHONY: bench-agents
-bench-agents: $(STAMP) ## Measure check runs and CPU time per merged task, and tasks per hour compared with a serial queue (ROWS=)
-	@$(BIN)/python -m chaos agents $(if $(ROWS),--row $(ROWS))
-
-.PHONY: bench-scheduling
-bench-scheduling: $(STAMP) ## Measure how soon simulated agents finish random task graphs, and how many conflicts file hints avoid
-	@$(BIN)/python -m chaos.bench.scheduling
-
-.PHONY: bench-workspaces
-bench-workspaces: $(STAMP) ## Measure the time from a claim to the agent's start, compared with `git worktree add` and `npm ci` (REPOSITORY=)
-	@$(BIN)/python -m chaos workspaces $(if $(filter command,$(origin REPOSITORY)),--repository "$(REPOSITORY)")
-
-.PHONY: bench-commands
-bench-commands: $(STAMP) ## Measure the CPU time of `swoosh status`, `tasks` and `report`, compared with the last release
-	@$(BIN)/python -m chaos commands
-
-.PHONY: bench-take
-bench-take: $(STAMP) ## Measure the CPU time of `swoosh take` for 100 and 1,000 tasks, compared with `git cherry-pick`
-	@$(BIN)/python -m chaos take
-
-.PHONY: bench-idle
-bench-idle: $(STAMP) ## Measure the records, downloads and memory of idle runners in an aged project, beside the last release; needs Gitea
-	@$(BIN)/python -m tests.benchmarks.idle
-
-.PHONY: bench-audit
-bench-audit: $(STAMP) ## Measure how long `swoosh audit` takes to verify 10,000 merges
-	@$(BIN)/python -m chaos audit
+bench: $(STAMP) ## Measure throughput, latency and CPU time beside etcd and Restate, or what NAME= says: agents, audit, browser, commands, core, floods, growth, idle, memory, pages, restore, retention, scheduling, slow-parts, steady, take or workspaces (OPTIONS=--help)
+	@$(BIN)/python -m $(or $(BENCH_MODULE_$(NAME)),chaos $(or $(NAME),bench)) $(OPTIONS)
 
 ##@ Tools and housekeeping
 

@@ -1,4 +1,4 @@
-"""``make bench-agents``: what the merge queue needs in check runs, agent runs and processor time, and what it merges.
+"""``make bench NAME=agents``: the check runs, agent runs and CPU time of the merge queue, and what it merges.
 
 This file has the sizes, the limits and the tables; agents_measurements.py measures. The run fails if a figure is above
 its limit. Tasks an hour depend on the machine, so they have none.

@@ -1,4 +1,4 @@
-"""The measurements of ``make bench-agents``. Each takes its sizes as arguments, and an empty folder.
+"""The measurements of ``make bench NAME=agents``. Each takes its sizes as arguments, and an empty folder.
 
 Each raises ``ExpectationFailed`` if SWOOSH stops merging, or merges the wrong work: a figure of such a run would
 mislead.

@@ -1,4 +1,4 @@
-"""A scratch repository with a real `swoosh up` and real `swoosh agent` processes, for ``make bench-agents``.
+"""A scratch repository with a real `swoosh up` and real `swoosh agent` processes, for ``make bench NAME=agents``.
 
 Merges are counted in git, and runs of the check and of agents by the commands themselves. So the figures do not depend
 on what SWOOSH says about itself, and watching costs the node nothing.

@@ -1,4 +1,4 @@
-"""``swoosh`` with a merge queue that checks one task at a time: the baseline of ``make bench-agents``.
+"""``swoosh`` with a merge queue that checks one task at a time: the baseline of ``make bench NAME=agents``.
 
 All else is the product as users run it. The batch limit is no setting, because a smaller one would help no user.
 """

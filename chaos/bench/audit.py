@@ -1,4 +1,4 @@
-"""``make bench-audit``: how long `swoosh audit` takes for a long history."""
+"""``make bench NAME=audit``: how long `swoosh audit` takes for a long history."""
 
 from __future__ import annotations
 

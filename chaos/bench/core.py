@@ -1,4 +1,4 @@
-"""``make bench-core``: microseconds per transition in the pure core, with real hashes, records and rows.
+"""``make bench NAME=core``: microseconds per transition in the pure core, with real hashes, records and rows.
 
 No disk, no network, no signatures: those are measured elsewhere. Entries of one proposal go through `Machine.apply`, as
 on a follower, in clusters of 1, 1,000 and 20,000 projects, and in plans of 10 and 10,000 tasks. Processor time is

@@ -1,4 +1,4 @@
-"""The callers of ``make bench-floods``. Each sends the SDK's headers, but ignores `Retry-After`."""
+"""The callers of ``make bench NAME=floods``. Each sends the SDK's headers, but ignores `Retry-After`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``make bench-floods``: how a flood by one caller, project or address raises the latency of all other callers.
+"""``make bench NAME=floods``: how a flood by one caller, project or address raises the latency of all other callers.
 
 The other callers send at a steady pace, each with its own key, project and address. The flood repeats requests on
 hundreds of connections without a pause, and ignores `Retry-After`. It runs against the default settings, and again with

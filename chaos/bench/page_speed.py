@@ -1,4 +1,4 @@
-"""``make bench-browser``: how soon the page of `swoosh up` shows a change, and the first screen of something large.
+"""``make bench NAME=browser``: how soon the page of `swoosh up` shows a change, and the start of something large.
 
 A large and a tiny project each have a real `swoosh up`, and Chromium visits them in turns. A time ends when the browser
 has drawn the frame that shows the text. The run fails if the median of a large case misses its goal.

@@ -1,4 +1,4 @@
-"""``make bench-pages``: what a node loses while people look at its page.
+"""``make bench NAME=pages``: what a node loses while people look at its page.
 
 The same load runs in turns without and with open pages, all of them on the leader. Then the pages are alone with the
 nodes, which gives the processor time that one page costs.

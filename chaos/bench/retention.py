@@ -1,4 +1,4 @@
-"""``make bench-retention``: three nodes that archive and remove old data, at a third of their peak.
+"""``make bench NAME=retention``: three nodes that archive and remove old data, at a third of their peak.
 
 Callers send the SDK's requests to all nodes, as behind a load balancer. A quarter of them take tasks to their merge.
 

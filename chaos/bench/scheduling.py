@@ -1,4 +1,4 @@
-"""``make bench-scheduling``: how soon simulated agents finish random graphs of tasks, and how many conflicts they have.
+"""``make bench NAME=scheduling``: how soon simulated agents finish random graphs of tasks, and with how many conflicts.
 
 The pools, the merger and the node are the real ones, on virtual time. So the figures do not depend on the machine.
 The run fails if a mean time is more than ``EXCESS_MAX`` above its lower bound.

@@ -1,4 +1,4 @@
-"""``make bench-steady``: three nodes below their peak for a long time, and then far above it.
+"""``make bench NAME=steady``: three nodes below their peak for a long time, and then far above it.
 
 First it finds the peak: the rate that the nodes hold for a minute, snapshots and their checks included. Then it sends
 70 % of that, changes and reads, for ten minutes: are the answers quick, does nothing pause, what grows?

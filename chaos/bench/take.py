@@ -1,4 +1,4 @@
-"""``make bench-take``: how the cost of `swoosh take` grows with the number of tasks, which all share one changelog.
+"""``make bench NAME=take``: how the cost of `swoosh take` grows with the number of tasks, which share one changelog.
 
 Times are CPU seconds, with git. The start of Python and the reading of the board are left out, since their fixed cost
 would flatter the ratio.

@@ -1,4 +1,4 @@
-"""``make bench-workspaces``: the time from an agent's claim to the start of its command, beside `git worktree add`.
+"""``make bench NAME=workspaces``: the time from a claim to the start of the agent's command, beside `git worktree add`.
 
 Real `swoosh agent` processes take tasks from a real node, with and without the sandbox. The three measurements take
 turns, so that a busy machine slows them alike. A repository that is named is cloned, and only read.

@@ -1,4 +1,4 @@
-"""``make bench-idle``: what an idle runner with a council and a standby costs, in a young and in an aged project.
+"""``make bench NAME=idle``: what an idle runner with a council and a standby costs, in a young and in an aged project.
 
 Real runners use a real node and the tests' Gitea, behind relays that count. The last release serves a second young
 project meanwhile, and the aged one at the end. A finished brief is represented by five merged tasks. No agent runs.

@@ -1,4 +1,4 @@
-"""The tables of `make bench-agents`."""
+"""The tables of `make bench NAME=agents`."""
 
 from chaos.bench.agents import Comparison, Row, report
 from chaos.bench.agents_measurements import Costs, Throughput

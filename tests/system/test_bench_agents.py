@@ -1,4 +1,4 @@
-"""Each measurement of `make bench-agents` still runs on real programs, and counts what it says."""
+"""Each measurement of `make bench NAME=agents` still runs on real programs, and counts what it says."""
 
 import pytest
 

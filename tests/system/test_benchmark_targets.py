@@ -10,32 +10,32 @@ from tests.helpers.common.source_tree import ROOT
 from tests.helpers.needs import needs
 
 TINY_SIZES = {
-    "bench": ("--rounds 1 --seconds 0.2 --pairs 2", "scaling.PROJECTS=100 warm_servers.WARM_UP_SECONDS=0.1"),
-    "bench-core": ("", "core.ROUNDS=1"),
-    "bench-steady": (
+    "": ("--rounds 1 --seconds 0.2 --pairs 2", "scaling.PROJECTS=100 warm_servers.WARM_UP_SECONDS=0.1"),
+    "core": ("", "core.ROUNDS=1"),
+    "steady": (
         "--minutes 0.2",
         "steady.PEAK_SECONDS=2 steady.ROUNDS=1 steady.ROUND_SECONDS=2 steady.CALLERS=32 steady.EXCESS_CALLERS=200",
     ),
-    "bench-retention": ("--pairs 1 --seconds 2 --minutes 1", ""),
-    "bench-restore": ("--megabytes 1", ""),
-    "bench-memory": ("--projects 20", ""),
-    "bench-floods": (
+    "retention": ("--pairs 1 --seconds 2 --minutes 1", ""),
+    "restore": ("--megabytes 1", ""),
+    "memory": ("--projects 20", ""),
+    "floods": (
         "--rounds 1 --flood haproxy",
         "floods.OTHERS=8 floods.FLOODING=64 floods.QUIET_SECONDS=2 floods.FLOOD_SECONDS=3 floods.AFTER_SECONDS=2",
     ),
-    "bench-slow-parts": ("--condition sync=50,rtt=20,cpu=50,failover --seconds 5", ""),
+    "slow-parts": ("--condition sync=50,rtt=20,cpu=50,failover --seconds 5", ""),
     "growth": ("--transitions 300 --generated 4", ""),
-    "bench-browser": ("--rounds 1", ""),
-    "bench-pages": ("--pages 5 --rounds 1 --seconds 1", ""),
-    "bench-agents": ("--row throughput --agents 2", "agents.PACE=module.Pace(0.1,0,0)"),
-    "bench-scheduling": ("", "scheduling.TASKS={2:6} scheduling.GRAPHS=1"),
-    "bench-workspaces": ("--rounds 1", "workspaces.FOLDERS=2"),
-    "bench-commands": ("--rounds 1", "commands.TASKS=5"),
-    "bench-take": ("--tasks 2", ""),
-    "bench-idle": ("--seconds 5 --briefs 20 --pulls 2 --refs 10", ""),
-    "bench-audit": ("--merges 10", ""),
+    "browser": ("--rounds 1", ""),
+    "pages": ("--pages 5 --rounds 1 --seconds 1", ""),
+    "agents": ("--row throughput --agents 2", "agents.PACE=module.Pace(0.1,0,0)"),
+    "scheduling": ("", "scheduling.TASKS={2:6} scheduling.GRAPHS=1"),
+    "workspaces": ("--rounds 1", "workspaces.FOLDERS=2"),
+    "commands": ("--rounds 1", "commands.TASKS=5"),
+    "take": ("--tasks 2", ""),
+    "idle": ("--seconds 5 --briefs 20 --pulls 2 --refs 10", ""),
+    "audit": ("--merges 10", ""),
 }
-"""For each target, its options, and values for the constants in chaos/bench that have no option."""
+"""For each NAME of `make bench`, its options, and values for the constants in chaos/bench that have no option."""
 
 # `main` would give a broken run the same exit code as a missed limit.
 RUN_BENCHMARK = """
@@ -59,22 +59,19 @@ else:
 """
 
 
-def read_benchmark_commands():
-    section = (ROOT / "Makefile").read_text().partition("##@ Benchmarks")[2].partition("##@")[0]
-    return dict(re.findall(r"^([a-z-]+):.*\n\t.*?(?: -m (chaos [a-z-]+|\S+)|$)", section, re.MULTILINE))
-
-
 def test_every_benchmark_has_a_tiny_size():
-    assert read_benchmark_commands().keys() == TINY_SIZES.keys()
+    [names] = re.findall(r"^bench:.* NAME= says: (.+) \(", (ROOT / "Makefile").read_text(), re.MULTILINE)
+    assert {"", *re.split(", | or ", names)} == TINY_SIZES.keys()
 
 
 @needs("haproxy", "chromium", "bwrap", "npm")
 @pytest.mark.extended
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("target", TINY_SIZES)
-def test_a_benchmark_prints_its_figures(target, tmp_path):
-    options, constants = TINY_SIZES[target]
-    words = f"{read_benchmark_commands()[target]} {options}".split()
+@pytest.mark.parametrize("name", TINY_SIZES)
+def test_a_benchmark_prints_its_figures(name, tmp_path):
+    options, constants = TINY_SIZES[name]
+    make = ["make", "--dry-run", "--no-print-directory", "bench", f"NAME={name}", f"OPTIONS={options}"]
+    words = subprocess.check_output(make, cwd=ROOT, text=True).rpartition("python -m ")[2].split()
     command = [sys.executable, "-c", RUN_BENCHMARK, constants, *words]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -49,7 +49,7 @@ REMOVED_TASK_MEMORY_BYTES = 1_400
 task's project.
 """
 RUNNER_MEMORY_MB = 132
-"""Is the memory of the active runner in the aged project of `make bench-idle`."""
+"""Is the memory of the active runner in the aged project of `make bench NAME=idle`."""
 DAY_SECONDS = 86_400
 YEAR_DAYS = 365
 GIB = 1 << 30
