@@ -8,9 +8,8 @@ from __future__ import annotations
 
 from cluster.shhh.policy import BUILT_IN, decode_policy
 from cluster.shhh.scanner import Scanner
-from swoosh.client import Client, ClientError, Rejected
+from swoosh.client import Client, ClientError
 from swoosh.errors import Malformed
-from swoosh.outcome import Code
 
 
 class ProcessScanner:
@@ -29,17 +28,13 @@ class ProcessScanner:
         """
         if policy_hash and self._own_hashes.get(policy_hash, policy_hash) == self.scanner.policy.hash:
             return
+        response = await client.get("/policy")
         try:
-            response = await client.get("/policy")
             policy = decode_policy(response["policy"])
-        except Rejected as error:
-            if policy_hash or error.code != Code.NOT_FOUND:  # nodes up to 0.11 lack the route
-                raise
         except Malformed as error:
             raise ClientError(f"the cluster's policy cannot be used ({error}); upgrade SWOOSH here") from None
-        else:
-            self._own_hashes[response["policy_hash"]] = policy.hash
-            self.scanner.use(policy)
+        self._own_hashes[response["policy_hash"]] = policy.hash
+        self.scanner.use(policy)
 
 
 PROCESS_SCANNER = ProcessScanner()

@@ -16,17 +16,10 @@ from weakref import WeakValueDictionary
 import msgspec
 
 from swoosh.board_council import BoardCouncil
-from swoosh.client.answers import ClientError, Rejected, ResponseWithHlc
+from swoosh.client.answers import ClientError, ResponseWithHlc
 from swoosh.client.client import Client
 from swoosh.client.task_index import IndexedTasks
-from swoosh.outcome import Code
 from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectHold, ProjectUsage, TaskRules
-
-READS_BEFORE_BOARD_ROUTE_RETRY = 50
-"""Sets how many reads of the board use ``GET /state`` after a node has turned out to lack ``GET /board``.
-
-The client then tries ``GET /board`` again, because the node may have been upgraded.
-"""
 
 
 class VersionedBoard(NamedTuple):
@@ -106,7 +99,6 @@ class BoardCache:
         """The request that is under way. Its result is the error with which it has ended, if any."""
         self._begun = self._answered = 0
         """How many requests have begun, and the number of the last one that was answered."""
-        self._reads_without_route = 0
 
     async def read(self, client: Client, project: str) -> VersionedBoard:
         """Return the board, including all transitions that were accepted before this call.
@@ -134,7 +126,8 @@ class BoardCache:
             self._copy = shared.setdefault(project, self._copy)
         try:
             known = self._copy.latest
-            changes = await self._fetch_changes(client, project, known.version)
+            query = {"project": project, "since": known.version}
+            changes = await client._read_and_observe_hlc(_BoardChanges, "/board", query)
             self._latest = _apply_board_changes(known, changes)
             if changes.version and changes.version == self._copy.latest.version:  # another cache may have been faster
                 self._latest = self._latest._replace(tasks=self._copy.latest.tasks)
@@ -146,30 +139,6 @@ class BoardCache:
         finally:  # if this was cancelled, one of those who wait asks again
             self._request = None
             request.set_result(failure)
-
-    async def _fetch_changes(self, client: Client, project: str, since: str) -> _BoardChanges:
-        if not self._reads_without_route:
-            try:
-                return await client._read_and_observe_hlc(_BoardChanges, "/board", {"project": project, "since": since})
-            except Rejected as error:
-                if error.code == Code.UNKNOWN_PROJECT:
-                    raise
-        # If the refusal had another reason, this raises it again.
-        changes = await _fetch_board_via_state_route(client, project)
-        self._reads_without_route = (self._reads_without_route or READS_BEFORE_BOARD_ROUTE_RETRY + 1) - 1
-        return changes
-
-
-async def _fetch_board_via_state_route(client: Client, project: str) -> _BoardChanges:
-    """Fetch the whole board through ``GET /state``, for nodes of earlier releases."""
-    state = await client.state(project, projection=["Tasks"])
-    if state is None:
-        raise Rejected(Code.UNKNOWN_PROJECT, (f"there is no project {project}",))
-    region = state.projection["Tasks"]
-    members = {"rules": region["Rules"], "tasks": region["Entries"]}
-    members |= {"queue": region.get("Queue"), "usage": region.get("Usage"), "pools": region.get("Pools", {})}
-    about = {"hlc_last": state.hlc_last, "version": state.region_hashes.get("Tasks", ""), "whole": True}
-    return msgspec.convert(about | members, _BoardChanges)
 
 
 def _apply_board_changes(known: VersionedBoard, changes: _BoardChanges) -> VersionedBoard:

@@ -18,19 +18,16 @@ import msgspec
 
 from swoosh import statements
 from swoosh.board_council import BoardCouncil
-from swoosh.client.answers import Outcome, Refused, Rejected, ResponseWithHlc, State
+from swoosh.client.answers import Outcome, ResponseWithHlc, State
 from swoosh.client.board_view import BoardCache, sort_by_task_number
 from swoosh.client.client import RESYNC_EVENT_ID, Client
 from swoosh.client.task_index import (
-    STATE_DISPLAY_ORDER,
     IndexedTasks,
     TaskCounts,
     TaskGroup,
     count_board_tasks,
     get_task_index,
-    list_first_tasks_in_state,
 )
-from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import (
     AgentPool,
@@ -221,7 +218,7 @@ class _ExcerptResponse(ResponseWithHlc, frozen=True):
 class Report(NamedTuple):
     """Holds an agent's report on one attempt at a task.
 
-    ``swoosh.state.Attempt`` explains the fields. Reports need statechart version 5.
+    ``swoosh.state.Attempt`` explains the fields.
 
     ``number`` is the attempt's number, which is the task's ``claims`` after the claim. An agent that reports
     ``wrote=False`` has changed nothing, and so may still review the task later. An agent that reports how many
@@ -244,8 +241,6 @@ class Report(NamedTuple):
 
 class Ending(NamedTuple):
     """Describes how an attempt at a task ended, with values of ``AttemptOutcome`` and ``AttemptCause``.
-
-    It needs statechart version 5.
 
     A blocked attempt may name the tasks that it ``needs``, which become dependencies, or may wait until
     ``until_merges`` tasks are finished. An unavailable agent may give the time ``until_ms`` at which it can work again.
@@ -271,7 +266,7 @@ class WorkLocation(NamedTuple):
 
 
 class FinishedCheck(NamedTuple):
-    """Holds a merger's report on a finished check. ``swoosh.state.Check`` explains the fields. It needs statechart 5.
+    """Holds a merger's report on a finished check. ``swoosh.state.Check`` explains the fields.
 
     ``submissions`` has the commit of each task that was checked. ``failure`` is the end of a failed command's output.
     """
@@ -294,10 +289,7 @@ class FinishedCheck(NamedTuple):
 
 
 def _omit_empty_inputs(**inputs: Any) -> dict[str, Any]:
-    """Return only the proposal inputs whose values are not empty, zero or false.
-
-    An older statechart refuses inputs that only newer statecharts know, so such inputs are sent only when they are set.
-    """
+    """Return only the proposal inputs whose values are not empty, zero or false."""
     return {name: value for name, value in inputs.items() if value}
 
 
@@ -369,14 +361,7 @@ class Board:
             "tasks": ",".join(name for name in names if "," not in name),
             "each": str(each),
         }
-        try:
-            answer = await self.client._read_and_observe_hlc(_ExcerptResponse, "/board/excerpt", query)
-        except Rejected:  # a node of an earlier release; if the refusal had another reason, the read raises it again
-            board, queue, usage, pools = await self.snapshot()
-            shown = [name for name in names if name in board.tasks]
-            for state in STATE_DISPLAY_ORDER:
-                shown += list_first_tasks_in_state(board.tasks, state, each)
-            return BoardExcerpt(board, list(dict.fromkeys(shown)), queue, usage, pools)
+        answer = await self.client._read_and_observe_hlc(_ExcerptResponse, "/board/excerpt", query)
         tasks = IndexedTasks.from_tasks(sort_by_task_number(answer.tasks))
         tasks.totals = TaskCounts(answer.counts, answer.finished, answer.removed)
         board = BoardSnapshot(answer.rules, tasks, answer.council, answer.hold, answer.policy_hash)
@@ -411,8 +396,8 @@ class Board:
         """Add ``tasks`` to the board. Either all of them are added, or none.
 
         Each task has an ``id`` and a ``title``. It may have ``text``, ``after`` (the ids of tasks that must finish
-        first), ``source`` (an address) and ``outside`` (true if a stranger may have written the task). Statechart
-        version 5 also accepts ``priority``, ``labels``, ``files``, ``order``, ``origin``, ``goal`` and ``auto_accept``.
+        first), ``source`` (an address) and ``outside`` (true if a stranger may have written the task). A task
+        may also have ``priority``, ``labels``, ``files``, ``order``, ``origin``, ``goal`` and ``auto_accept``.
         With version 6, an operator may name an ``acceptance`` command.
         """
         return await self._propose_step("TASKS_ADDED", idem_key, tasks=list(tasks))
@@ -420,11 +405,11 @@ class Board:
     async def add_to_brief(
         self, brief: str | None, tasks: Iterable[Mapping[str, Any]], *, idem_key: str | None = None
     ) -> Outcome:
-        """Add ``tasks`` as ``add`` does, as part of a council's ``brief`` or of none. This needs statechart 10."""
+        """Add ``tasks`` as ``add`` does, as part of a council's ``brief`` or of none."""
         return await self._propose_step("TASKS_ADDED", idem_key, tasks=list(tasks), brief=brief or "")
 
     async def revise(self, revisions: Iterable[Mapping[str, Any]], *, idem_key: str | None = None) -> Outcome:
-        """Change existing tasks. Either all ``revisions`` are applied, or none. This needs statechart version 5.
+        """Change existing tasks. Either all ``revisions`` are applied, or none.
 
         Each revision has an ``id``, and may have ``priority``, ``labels``, ``files``, ``order`` and ``origin``. For an
         open or stuck task it may also have ``title``, ``text``, ``after`` and ``drop``, and for a dropped task it may
@@ -438,7 +423,7 @@ class Board:
     ) -> Outcome:
         """Replace the title and the text of an open or stuck task.
 
-        Set ``outside`` if a stranger may have written the new text. Since statechart 10, no edit removes that mark.
+        Set ``outside`` if a stranger may have written the new text. No edit removes that mark.
         """
         return await self._propose_step("TASK_EDITED", idem_key, task=task, title=title, text=text, outside=outside)
 
@@ -471,15 +456,12 @@ class Board:
     async def limit_follow_ups(self, most: int | None, *, idem_key: str | None = None) -> Outcome:
         """Limit the total number of follow-up tasks that agents may add to ``most``.
 
-        None removes the limit. This needs statechart version 5.
+        None removes the limit.
         """
         return await self._propose_step("TASK_RULES_CHANGED", idem_key, follow_ups=most)
 
     async def share_answers(self, answers: Sequence[AnsweredQuestion], *, idem_key: str | None = None) -> Outcome:
-        """Replace the list of answered questions that is given to the agents of every task.
-
-        This needs statechart version 5.
-        """
+        """Replace the list of answered questions that is given to the agents of every task."""
         return await self._propose_step("TASK_RULES_CHANGED", idem_key, answers=_structs_to_inputs(answers))
 
     async def announce(
@@ -495,8 +477,8 @@ class Board:
     ) -> Outcome:
         """Announce that a pool of agents is present for the next ``seconds``.
 
-        Pass 0 as ``seconds`` when the pool leaves. This needs statechart version 5. With ``heartbeats``, which needs
-        version 11, facts of the kind ``heartbeat`` renew the announcement.
+        Pass 0 as ``seconds`` when the pool leaves. With ``heartbeats``,
+        facts of the kind ``heartbeat`` renew the announcement.
         """
         pool = {"kind": kind, "role": role, "size": size, "labels": list(labels), "available": available}
         if heartbeats:
@@ -520,7 +502,7 @@ class Board:
     ) -> Outcome:
         """Renew the claim on a task for ``seconds``, and report progress in ``note``.
 
-        With statechart version 5, also report the attempt's ``usage`` since its start, and how many ``messages`` the
+        Also report the attempt's ``usage`` since its start, and how many ``messages`` the
         agent has received. ``withdraws`` cancels the agent's open question to a person (see ``request``).
         """
         more = _omit_empty_inputs(usage=usage and _amounts_to_inputs(usage), messages=messages, withdraws=withdraws)
@@ -559,8 +541,8 @@ class Board:
         A goal submits a ``proposal`` of tasks instead, with an ``evidence`` that differs from one proposal to the next.
         A commit that is marked as ``unpushed`` is neither reviewed by agents nor merged before ``pushed`` is called.
 
-        ``subject`` becomes the title of the task's pull request, and ``replies`` answer the remarks there. Both need
-        statechart version 11. A commit that ``request_changes`` has sent back keeps its verdicts if it is submitted
+        ``subject`` becomes the title of the task's pull request, and ``replies`` answer the remarks there.
+        A commit that ``request_changes`` has sent back keeps its verdicts if it is submitted
         again.
         """
         more = _omit_empty_inputs(holds=list(holds), remarks=list(remarks), attempt=report and report.inputs())
@@ -585,7 +567,7 @@ class Board:
     ) -> Outcome:
         """Make a submission wait for an approval again, because of new ``holds`` or because it lacks valid approvals.
 
-        With ``withhold``, an operator must also allow its push. This needs statechart version 10.
+        With ``withhold``, an operator must also allow its push.
         """
         more = _omit_empty_inputs(holds=list(holds), withhold=withhold)
         return await self._propose_step("TASK_HELD", idem_key, task=task, commit=commit, **more)
@@ -681,7 +663,7 @@ class Board:
     ) -> Outcome:
         """Give the ``verdict`` ``approve`` or ``reject`` on a submission that somebody else has written.
 
-        With statechart version 5, a rejection may have line ``comments``, and the approval of a goal's plan may have
+        A rejection may have line ``comments``, and the approval of a goal's plan may have
         the edited ``tasks``.
         """
         more = _omit_empty_inputs(comments=_structs_to_inputs(comments), tasks=_structs_to_inputs(tasks))
@@ -696,7 +678,7 @@ class Board:
 
         Pass an empty ``reason`` once the commit can be merged.
 
-        With statechart version 6, ``cause`` is a code for the reason.
+        ``cause`` is a code for the reason.
         """
         inputs = {"task": task, "commit": commit, "reason": reason, **_omit_empty_inputs(cause=cause)}
         return await self._propose_step("TASK_DELAYED", idem_key, **inputs)
@@ -732,7 +714,7 @@ class Board:
         as a failed attempt, and puts the task ahead of new tasks. ``fails_with`` names a merged task in combination
         with which the commit fails the check.
 
-        With statechart version 6, a conflict may name its ``source``. A second conflict with the same source counts as
+        A conflict may name its ``source``. A second conflict with the same source counts as
         a failed attempt.
         """
         inputs = {"task": task, "reason": reason, "failed": failed, "commit": commit}
@@ -744,7 +726,7 @@ class Board:
         """Take a task off the board."""
         return await self._propose_step("TASK_DROPPED", idem_key, task=task, reason=reason)
 
-    # --- steering; these steps need statechart 5 ----------------------------------------------------------------------
+    # --- steering -----------------------------------------------------------------------------------------------------
 
     async def stop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
         """Stop work on a task: end its agent's claim, if there is one, and keep other agents from claiming it.
@@ -808,7 +790,7 @@ class Board:
         """Let the agents go on after ``pause``."""
         return await self._propose_step("AGENTS_RESUMED", idem_key)
 
-    # --- the merge queue; these steps need statechart 5 ---------------------------------------------------------------
+    # --- the merge queue ----------------------------------------------------------------------------------------------
 
     async def start_check(self, purpose: str, tasks: Sequence[str], *, seconds: float) -> Outcome:
         """Record that a merger begins a check of ``tasks``, which may take up to ``seconds``.
@@ -870,23 +852,17 @@ class Board:
         return await self._propose_step("TARGET_RESET", idem_key, **move, **lost, reason=reason, drop=drop)
 
     async def warn(self, warning: MergeWarning) -> Outcome:
-        """Record a merger's warning, replacing any warning with the same code and task.
-
-        This needs statechart version 6.
-        """
+        """Record a merger's warning, replacing any warning with the same code and task."""
         inputs = _omit_empty_inputs(**msgspec.structs.asdict(warning) | {"since_ms": None})
         return await self._propose_step("MERGE_WARNING_RAISED", None, **inputs)
 
     async def clear_warning(self, warning: MergeWarning) -> Outcome:
-        """Remove the recorded merger warning that has the same code and task as ``warning``.
-
-        This needs statechart version 6.
-        """
+        """Remove the recorded merger warning that has the same code and task as ``warning``."""
         return await self._propose_step(
             "MERGE_WARNING_CLEARED", None, **_omit_empty_inputs(code=warning.code, task=warning.task)
         )
 
-    # --- following the user's branch; these steps need statechart 6 ---------------------------------------------------
+    # --- following the user's branch ----------------------------------------------------------------------------------
     #
     # Each takes the ``queue`` on which it was decided, and is refused if another of these steps was taken since.
 
@@ -939,7 +915,7 @@ class Board:
             transition, None, version=queue.following.version if queue.following else 0, **inputs
         )
 
-    # --- a council's brief; these steps need statechart 8 -------------------------------------------------------------
+    # --- a council's brief --------------------------------------------------------------------------------------------
 
     async def add_brief(
         self,
@@ -957,7 +933,7 @@ class Board:
     ) -> Outcome:
         """Add a design brief as the goal ``task``. A ``checklist`` is only read by the agents, and not planned.
 
-        Since statechart 10, the brief may come with a ``proposal`` of tasks, which wait for a person's acceptance.
+        The brief may come with a ``proposal`` of tasks, which wait for a person's acceptance.
         """
         more = _omit_empty_inputs(
             file=file,
@@ -1017,8 +993,7 @@ class Board:
     ) -> Outcome:
         """Submit a claimed verification: a result for each criterion, and any that the plan has ``missed``.
 
-        The verifier's ``notes`` for the user, the commands that it was ``denied``, and the basis of a result need
-        statechart 9.
+        ``notes`` are the verifier's notes for the user, and ``denied`` lists the commands that it could not run.
         """
         more = _omit_empty_inputs(missed=_structs_to_inputs(missed), note=note, attempt=report and report.inputs())
         more |= _omit_empty_inputs(notes=list(notes), denied=list(denied))
@@ -1028,12 +1003,12 @@ class Board:
     async def mark_criterion_unmet(
         self, task: str, criterion: str, reason: str, *, idem_key: str | None = None
     ) -> Outcome:
-        """Overrule the verdict on a criterion of the brief ``task``, which is planned again. Needs statechart 9."""
+        """Overrule the verdict on a criterion of the brief ``task``, which is planned again."""
         return await self._propose_step(
             "BRIEF_CRITERION_UNMET", idem_key, task=task, criterion=criterion, reason=reason
         )
 
-    # --- forges; these steps need statechart 5 ------------------------------------------------------------------------
+    # --- forges -------------------------------------------------------------------------------------------------------
     #
     # ``by`` names a person at the forge, such as ``github:grace``. ``events`` are the comments, reviews and so on
     # there that a step acts on, as {id: time in milliseconds}. A step is refused if one of them was acted on before.
@@ -1052,7 +1027,7 @@ class Board:
         return await self._propose_step("TASK_DELIVERY_SET", idem_key, **rule)
 
     async def identify_repository(self, repository: RepositoryIdentity, *, idem_key: str | None = None) -> Outcome:
-        """Record the forge's id and the addresses of the project's repository. This needs statechart 10."""
+        """Record the forge's id and the addresses of the project's repository."""
         return await self._propose_step(
             "REPOSITORY_IDENTIFIED",
             idem_key,
@@ -1077,7 +1052,7 @@ class Board:
 
         The task's state does not change.
 
-        ``content`` and ``altered`` have the same meaning as in ``PullRequest``, and need statechart version 6.
+        ``content`` and ``altered`` have the same meaning as in ``PullRequest``.
         """
         pull = {"number": number, "url": url, "commit": commit, **_omit_empty_inputs(closed=closed, altered=altered)}
         if content:
@@ -1099,7 +1074,7 @@ class Board:
     ) -> Outcome:
         """Reject a task's accepted commit because of review comments or a failed check on its pull request.
 
-        The rejection counts as a failed attempt, unless it is a person's ``review``, which needs statechart version 11.
+        The rejection counts as a failed attempt, unless it is a person's ``review``.
         """
         request = {"by": by, "reason": reason, "comments": _structs_to_inputs(comments), "events": dict(events)}
         request |= _omit_empty_inputs(review=review)
@@ -1121,10 +1096,7 @@ class Board:
         return await self._propose_step("TASK_MERGED_AT_FORGE", idem_key, task=task, number=number, merged=merged)
 
     async def merge_missed(self, task: str, number: int, reason: str, *, idem_key: str | None = None) -> Outcome:
-        """Report that the task's pull request was merged, but that the base branch does not contain the task's change.
-
-        This needs statechart version 6.
-        """
+        """Report that the task's pull request was merged, but that the base branch does not contain the task's change."""
         return await self._propose_step("TASK_MERGE_MISSED", idem_key, task=task, number=number, reason=reason)
 
     async def steer(
@@ -1164,7 +1136,7 @@ class Board:
         events: Mapping[str, int],
         idem_key: str | None = None,
     ) -> Outcome:
-        """Pass on the ``verdict`` that the person ``by`` has given on a brief at the forge. Needs statechart 10.
+        """Pass on the ``verdict`` that the person ``by`` has given on a brief at the forge.
 
         It is ``approve`` or ``reject`` for the plan ``subject``, or ``unmet`` for the criterion with that id.
         """
@@ -1177,16 +1149,9 @@ class Board:
         """Propose a transition, and include the signature of ``statement`` in its inputs.
 
         The signature later goes into the merge's receipt.
-
-        If the cluster refuses the inputs or the idempotency key, propose again without the signature. Statecharts
-        before version 5 accept no such signature, and the same proposal may have been sent without it before.
         """
-        outcome = await self._propose_step(
-            transition, idem_key, **inputs, signature=self.client.sign_statement(statement)
-        )
-        if isinstance(outcome, Refused) and outcome.code in (Code.INPUTS_INVALID, Code.IDEM_KEY_REUSED):
-            return await self._propose_step(transition, idem_key, **inputs)
-        return outcome
+        signature = self.client.sign_statement(statement)
+        return await self._propose_step(transition, idem_key, **inputs, signature=signature)
 
     async def _propose_step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
         return await self.client.propose(

@@ -1,20 +1,18 @@
 """Makes a caller's read tokens from its key, and adds them to requests.
 
 No token is made until a node asks for one, so a cluster with open reads costs nothing. A token's end follows the node's
-clock, because the caller's may be wrong. Nodes of earlier releases only know tokens without an end. They get such a
-token for the one request that they have refused, and no other node ever sees it.
+clock, because the caller's may be wrong.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from typing import NamedTuple
 
 from swoosh.client.signing import Key
 from swoosh.client.stamps import parse_date_header_ms
 from swoosh.client.transport import (
     CLUSTER_HEADER,
-    NODE_HEADER,
     PROBE_PATH,
     ClientClock,
     HttpReply,
@@ -37,11 +35,11 @@ class TokenTerms(NamedTuple):
 
 
 class SignedToken(NamedTuple):
-    """Holds a token that was made at ``made_at``, by the caller's clock. A token without ``terms`` has no end."""
+    """Holds a token that was made at ``made_at``, by the caller's clock."""
 
     text: str
     made_at: int
-    terms: TokenTerms | None
+    terms: TokenTerms
 
 
 class KeyTokens:
@@ -59,7 +57,7 @@ class KeyTokens:
     def get_current(self) -> str | None:
         """Return the token to send, which is renewed after half of its time. Return None until a node has asked."""
         current = self._current
-        if current and current.terms and self._key and self._now_s - current.made_at >= current.terms.seconds / 2:
+        if current and self._key and self._now_s - current.made_at >= current.terms.seconds / 2:
             current = self._current = self._sign(self._key, current.terms)
         return None if current is None else current.text
 
@@ -67,21 +65,18 @@ class KeyTokens:
         """Return a new token if ``reply`` asks for one. By default, it is for the cluster that has responded."""
         seconds = reply.headers.get(_SECONDS_HEADER, "")
         cluster_id = cluster_id or reply.headers.get(CLUSTER_HEADER)
-        if not cluster_id or not (seconds.isdecimal() or _is_denial_by_earlier_release(reply)):
+        if not cluster_id or not seconds.isdecimal():
             return None
         self._key = self._key or self._load_key()
         if self._key is None:
             return None
-        if not seconds:
-            return SignedToken(create_read_token(self._key, cluster_id), self._now_s, None)
         node_ms = parse_date_header_ms(reply)
         ahead_s = 0 if node_ms is None else node_ms // 1000 - self._now_s
         return self._sign(self._key, TokenTerms(cluster_id, min(int(seconds[:9]), TOKEN_SECONDS), ahead_s))
 
     def keep(self, token: SignedToken) -> None:
-        """Send a token that a node has accepted with later requests too, unless it has no end."""
-        if token.terms is not None:
-            self._current = token
+        """Send a token that a node has accepted with later requests too."""
+        self._current = token
 
     @property
     def _now_s(self) -> int:
@@ -114,15 +109,10 @@ def add_token(headers: Mapping[str, str], token: str | None) -> Mapping[str, str
     return {**headers, "Authorization": f"Bearer {token}"} if token else headers
 
 
-def _is_denial_by_earlier_release(reply: HttpReply) -> bool:
-    return reply.status in DENIED_STATUSES and NODE_HEADER in reply.headers and _SECONDS_HEADER not in reply.headers
-
-
 class AuthorisedTransport:
     """Adds a credential to the requests of another transport, and repeats one once if a node asks for a key's token.
 
-    ``cluster_id`` is the only cluster to sign for, if the caller has named one. ``fetch_cluster_id`` is for nodes that
-    are too old to name their cluster in a header.
+    ``cluster_id`` is the only cluster to sign for, if the caller has named one.
     """
 
     def __init__(
@@ -131,13 +121,11 @@ class AuthorisedTransport:
         credential: ReadCredential,
         clock: ClientClock | None = None,
         cluster_id: str | None = None,
-        fetch_cluster_id: Callable[[], Awaitable[str]] | None = None,
     ) -> None:
         self._inner = inner
         self._credential = credential
         self._clock = clock or SystemClientClock()
         self._cluster_id = cluster_id
-        self._fetch_cluster_id = fetch_cluster_id
 
     async def request(
         self, method: str, url: str, *, headers: Mapping[str, str], body: bytes | None, timeout: float
@@ -154,7 +142,7 @@ class AuthorisedTransport:
         sent = tokens.get_current()
         reply = await self._inner.request(method, url, headers=add_token(headers, sent), body=body, timeout=timeout)
         may_repeat = is_read or (reply.status in DENIED_STATUSES and _SECONDS_HEADER in reply.headers)
-        if not may_repeat or (new := await self._answer(tokens, reply)) is None or new.text == sent:
+        if not may_repeat or (new := self._answer(tokens, reply)) is None or new.text == sent:
             return reply
         timeout = max(0.01, deadline - self._clock.monotonic())
         reply = await self._inner.request(method, url, headers=add_token(headers, new.text), body=body, timeout=timeout)
@@ -168,7 +156,7 @@ class AuthorisedTransport:
             async for line in self._inner.lines(url, headers=add_token(headers, get_current_token(tokens)), idle=idle):
                 yield line
         except StreamRefused as refusal:
-            if not isinstance(tokens, KeyTokens) or (new := await self._answer(tokens, refusal.reply)) is None:
+            if not isinstance(tokens, KeyTokens) or (new := self._answer(tokens, refusal.reply)) is None:
                 raise
         else:
             return
@@ -182,10 +170,8 @@ class AuthorisedTransport:
     async def close(self) -> None:
         await self._inner.close()
 
-    async def _answer(self, tokens: KeyTokens, reply: HttpReply) -> SignedToken | None:
+    def _answer(self, tokens: KeyTokens, reply: HttpReply) -> SignedToken | None:
         responder = reply.headers.get(CLUSTER_HEADER)
         if responder and self._cluster_id not in (None, responder):
             return None
-        if not responder and reply.status == 401 and _is_denial_by_earlier_release(reply) and self._fetch_cluster_id:
-            return tokens.answer(reply, await self._fetch_cluster_id())
         return tokens.answer(reply, self._cluster_id)

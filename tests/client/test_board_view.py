@@ -27,19 +27,17 @@ WORK = "1" * 40
 
 
 class Node(World):
-    """Notes what it answers. With ``is_old``, it lacks the routes below /board, as earlier releases do."""
+    """Notes what it answers."""
 
     def __init__(self):
         super().__init__()
         self.busy = False
-        self.is_old = False
         self.answers = []
         drive(self.solo, lambda regions: regions.lifecycle.phase == "PROJECT_LIFECYCLE")
 
     def answer(self, method, url, body):
         path = urlsplit(url).path
-        is_missing = self.is_old and path.startswith("/board")
-        status, document = (404, {"code": "NOT_FOUND"}) if is_missing else super().answer(method, url, body)
+        status, document = super().answer(method, url, body)
         self.answers.append((path, document))
         return status, document
 
@@ -118,7 +116,6 @@ async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(se
     for step in range(120):
         for _ in range(chance.randrange(5)):
             node.random_step(chance)
-        node.is_old = chance.random() < 0.05
         if chance.random() < 0.05:
             node.versions = boards.BoardVersionCache()
         if step == 70:
@@ -208,11 +205,6 @@ async def test_a_node_of_an_earlier_release_gives_the_same_answers():
         ["b", "c", "d"],
         2,
     )
-    node.is_old = True
-    node.answers = []
-    assert (await board.excerpt("d", "nothing", each=1)).shown == part.shown
-    assert_same(await board.read_with_queue(), node.whole())
-    assert [path for path, _ in node.answers] == ["/board/excerpt", "/board", "/state", "/state"]
 
 
 class Slow:

@@ -8,7 +8,7 @@ import pytest
 
 from cluster.runtime.clock import ManualClock
 from swoosh.client import Client, Policy, Rejected, Unavailable
-from swoosh.client.transport import HttpReply, HttpTransport, StreamRefused, SystemClientClock
+from swoosh.client.transport import HttpTransport, StreamRefused, SystemClientClock
 from swoosh.read_tokens import TOKEN_SECONDS, parse_key_token
 from tests.helpers.node.invited import ADMIN
 from tests.helpers.node.terminal import listening
@@ -106,15 +106,3 @@ async def test_another_cluster_than_the_given_one_gets_no_token(node):
         with pytest.raises((Rejected, Unavailable)):
             await client.state(OWN)
     assert not any(token for token, _ in recorder.seen)
-
-
-@pytest.mark.parametrize("headers", [{}, {"x-swoosh-cluster": "old"}])
-async def test_a_node_of_an_earlier_release_gets_the_token_that_it_knows(headers):
-    class OldNode(HttpTransport):
-        async def request(self, method, url, **sent):
-            token = parse_key_token(sent["headers"].get("Authorization", "").removeprefix("Bearer "))
-            is_allowed = url.endswith("/health") or (token and token.expires_at is None and token.is_signed_for("old"))
-            return HttpReply(200 if is_allowed else 401, {"x-swoosh-node": "n1", **headers}, b'{"cluster_id": "old"}')
-
-    async with Client("http://127.0.0.1:1", key=ADMIN, transport=OldNode()) as client:
-        assert await client.get("/members") == {"cluster_id": "old"}
