@@ -16,7 +16,6 @@ from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.file_locks import is_file_locked_exclusively
 from cluster.runtime.paths import exists
 from swoosh.client import Client, Key, Policy
-from swoosh.client.local_reads import LoopbackTransport
 from swoosh.client.transport import HttpReply, HttpTransport, RequestNotSent, Transport
 
 RUNNING_LOCK_FILE = "running.lock"
@@ -39,7 +38,7 @@ def open_repository_client(home: RepositoryHome, key: Key | None, policy: Policy
         key=key,
         token=membership.load_credential(),
         policy=policy,
-        transport=OwnNodesTransport(home, membership.endpoints, HttpTransport() if key else LoopbackTransport()),
+        transport=OwnNodesTransport(home, membership.endpoints, HttpTransport()),
     )
 
 

@@ -4,12 +4,13 @@ Each is a small protocol with a real implementation. A simulation passes its own
 must distinguish a request that was certainly not sent (``RequestNotSent``) from one whose response is missing
 (``ResponseLost``). The client relies on this to decide whether a request may have been applied.
 
-Loading aiohttp takes longer than many commands do, so it is imported only where it is used.
+Programs that only need the SDK's types should not wait for aiohttp to load, so it is imported where it is used.
 """
 
 from __future__ import annotations
 
 import asyncio
+import importlib
 import os
 import random
 import ssl
@@ -304,6 +305,7 @@ class HttpTransport:
     def __init__(
         self, *, bearer: str | None = None, ca_file: str | os.PathLike[str] | None = None, proxy: str | None = None
     ) -> None:
+        importlib.import_module("aiohttp")  # on a busy machine, that would use up the first request's timeout
         self._bearer = bearer
         self._proxy = proxy
         self._authorities = ca_file

@@ -14,7 +14,7 @@ from cluster.cli.common import output
 from tests.helpers.node.terminal import swoosh
 
 HEAVY = {
-    *("aiohttp", "markdown_it", "mcp", "nats", "prometheus_client", "psutil", "pysyncobj", "rich.progress"),
+    *("markdown_it", "mcp", "nats", "prometheus_client", "psutil", "pysyncobj", "rich.progress"),
     *("rocksdict", "structlog", "cluster.config", "cluster.agents.adapters", "cluster.agents.workspace"),
     *("cryptography", "nacl", "pygments.lexer", "yaml", "swoosh.all_rules", "cluster.shhh.policy"),
 }

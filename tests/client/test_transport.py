@@ -15,7 +15,14 @@ from cluster.chaos.programs import find_free_port
 from cluster.security import certificates
 from cluster.security.tls import PeerName, load_certificate_and_key
 from swoosh.client import Accepted, Client, Unknown
-from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost, StreamRefused, translate_aiohttp_errors
+from swoosh.client.transport import (
+    HttpTransport,
+    RequestNotSent,
+    ResponseLost,
+    StreamRefused,
+    name_error,
+    translate_aiohttp_errors,
+)
 from tests.helpers.common.web import served
 from tests.helpers.standins.scripted_transport import CLUSTER_ID, KEY, accepted
 
@@ -38,6 +45,11 @@ async def answering(answer: bytes | None) -> AsyncIterator[str]:
 
     async with await asyncio.start_server(talk, "127.0.0.1", 0) as server:
         yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/"
+
+
+def test_a_timeout_is_named_in_words():
+    assert name_error(TimeoutError()) == "no response in time"
+    assert name_error(ConnectionResetError()) == "ConnectionResetError"
 
 
 async def test_a_closed_port_means_not_sent(transport: HttpTransport) -> None:

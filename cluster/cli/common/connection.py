@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import importlib
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
@@ -36,24 +35,17 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists
 from swoosh.client import Client, Invalid, Key, Policy
 from swoosh.client.client import normalize_endpoint
-from swoosh.client.local_reads import LoopbackTransport, is_plain_loopback_url
 from swoosh.client.tokens import (
     KeyTokens,
     ReadCredential,
     prefer_given_token,
 )
-from swoosh.client.transport import Transport
+from swoosh.client.transport import HttpTransport, Transport
 
 START_SECONDS, START_PAUSE_SECONDS = 30.0, 0.1
 """How much longer than its --timeout a command waits for nodes that must start first, and how often it asks them."""
 START_SECONDS_MAX = 600.0
 """Without --timeout, a command waits this long for nodes that must start first. A large store opens slowly."""
-
-
-def preload_http_library(endpoints: Iterable[str], *, will_write: bool = False) -> None:
-    """Load aiohttp if it will be needed. On a busy machine, loading it in the first request uses up the timeout."""
-    if will_write or not all(map(is_plain_loopback_url, endpoints)):
-        importlib.import_module("aiohttp")
 
 
 def _get_expected_cluster_id() -> str | None:
@@ -101,9 +93,8 @@ class CommandConnection:
         The client waits up to ``attempt`` seconds for each node. With ``may_start``, it starts the repository's own
         nodes if they are stopped.
         """
-        preload_http_library(self.endpoints, will_write=key is not None)
         policy = Policy(budget=self.timeout, attempt=min(attempt, self.timeout))
-        transport: Transport = LoopbackTransport()
+        transport: Transport = HttpTransport()
         if self.own_nodes is not None:
             transport = AutoStartingNodesTransport(self.own_nodes, SystemClock(), may_start=may_start)
             if may_start and self.is_local_cluster_stopped:

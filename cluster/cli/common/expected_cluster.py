@@ -11,8 +11,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from cluster.cli.common.messages import exit_with_error, print_message
-from swoosh.client.local_reads import LoopbackTransport
-from swoosh.client.transport import CLUSTER_HEADER, PROBE_PATH, RequestNotSent, ResponseLost, format_server_address
+from swoosh.client.transport import (
+    CLUSTER_HEADER,
+    PROBE_PATH,
+    HttpTransport,
+    RequestNotSent,
+    ResponseLost,
+    format_server_address,
+)
 
 ANSWER_SECONDS = 3.0
 
@@ -51,7 +57,7 @@ class ExpectedCluster:
 
 async def _fetch_cluster_id(endpoint: str) -> str | None:
     """Ask which cluster is at ``endpoint``. No credential is sent."""
-    transport = LoopbackTransport()
+    transport = HttpTransport()
     try:
         with suppress(RequestNotSent, ResponseLost):
             reply = await transport.request("GET", endpoint + PROBE_PATH, headers={}, body=None, timeout=ANSWER_SECONDS)

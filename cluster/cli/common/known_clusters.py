@@ -19,6 +19,7 @@ import asyncio
 import os
 from collections.abc import Collection, Iterable
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import click
 from click.core import ParameterSource
@@ -37,7 +38,6 @@ from cluster.network.ports import is_closed_local_port
 from cluster.runtime.paths import exists, is_dir
 from swoosh import text
 from swoosh.client import pins
-from swoosh.client.local_reads import is_plain_loopback_url
 
 DEFAULT_ENDPOINT = "http://127.0.0.1:8101"
 CLUSTER_ID_VARIABLE = "SWOOSH_CLUSTER_ID"
@@ -181,7 +181,8 @@ def pin_loopback_endpoints(endpoints: Iterable[str], known: Iterable[str]) -> tu
 
     def is_forwarded(url: str) -> bool:
         is_unpinned = url.startswith("https://") and not pins.extract_pin(url)
-        return is_unpinned and is_plain_loopback_url(_normalize_endpoint(url).replace("https", "http", 1))
+        place = urlsplit(_normalize_endpoint(url))
+        return is_unpinned and place.hostname in ("127.0.0.1", "::1") and "@" not in place.netloc
 
     return tuple(pins.add_pin(url, pin) if pin and is_forwarded(url) else url for url in endpoints)
 

@@ -28,8 +28,7 @@ from cluster.runtime.file_locks import (
     wait_for_file_lock,
 )
 from swoosh.client import ClientError
-from swoosh.client.local_reads import LoopbackTransport
-from swoosh.client.transport import NODE_HEADER, HttpReply
+from swoosh.client.transport import NODE_HEADER, HttpReply, HttpTransport
 
 if TYPE_CHECKING:
     from cluster.cli.common.stopped_cluster import StoppedCluster
@@ -174,7 +173,7 @@ class AutoStartingNodesTransport(OwnNodesTransport):
     """
 
     def __init__(self, nodes: OnDemandRepositoryNodes, clock: Clock, *, may_start: bool) -> None:
-        super().__init__(nodes.home, nodes.endpoints, LoopbackTransport())
+        super().__init__(nodes.home, nodes.endpoints, HttpTransport())
         self._nodes = nodes
         self._may_start = may_start
         self._clock = clock

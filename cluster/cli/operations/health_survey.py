@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from cluster.cli.common.connection import CommandConnection, preload_http_library
+from cluster.cli.common.connection import CommandConnection
 from cluster.cli.common.formatting import shorten_hash
 from cluster.cli.common.member_transport import direct_to_node
 from cluster.cli.common.queries import PROJECTS_PER_PAGE
@@ -27,11 +27,11 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.version import VERSION
 from swoosh.client import Client, ClientError, Policy, Rejected, dns
 from swoosh.client.endpoints import describe_other_cluster
-from swoosh.client.local_reads import LoopbackTransport
 from swoosh.client.proxies import find_cluster_proxy
 from swoosh.client.tokens import (
     ReadCredential,
 )
+from swoosh.client.transport import HttpTransport
 from swoosh.proposal import DEFAULT_PROJECT
 
 RELAY_TIMEOUT_SECONDS, RELAY_ATTEMPTS = 4.0, 10
@@ -381,7 +381,6 @@ async def fetch_health_of_endpoints(
 
     Only the nodes of ``cluster_id`` count. By default, that is the cluster to which most endpoints lead.
     """
-    preload_http_library(endpoints)
     answers = await asyncio.gather(*(_fetch_health(endpoint, timeout, token, project) for endpoint in endpoints))
     clusters = [answer["cluster_id"] for answer in answers if isinstance(answer, dict)]
     cluster_id = cluster_id or max(clusters, key=clusters.count, default=None)
@@ -563,9 +562,7 @@ async def get_once_or_error(
 ) -> HealthReport | ClientError:
     # Ask only once, so that the report is current and does not wait for a node that is down.
     once = Policy(budget=timeout, attempt=timeout, pause_min=2 * timeout, pause_max=2 * timeout)
-    async with Client(
-        [endpoint], token=token, policy=once, transport=direct_to_node(LoopbackTransport(), node)
-    ) as client:
+    async with Client([endpoint], token=token, policy=once, transport=direct_to_node(HttpTransport(), node)) as client:
         if not find_cluster_proxy(endpoint):
             await dns.wait_for_first_answer(urlsplit(endpoint).hostname or "")
         try:

@@ -3,7 +3,6 @@
 from urllib.parse import urlsplit
 
 from swoosh.client import Accepted, Board, Client, Key
-from swoosh.client.local_reads import LoopbackTransport
 from swoosh.client.transport import HttpTransport
 from tests.helpers.node.unreplicated_node import KEYS
 
@@ -24,7 +23,7 @@ def record_fast_requests(listener, monkeypatch):
 
 
 async def use_the_sdk(node, url, token):
-    """Propose and read through both transports of the SDK. Returns method and path of every request that was sent."""
+    """Propose and read through the SDK. Returns method and path of every request that was sent."""
     sent = []
 
     def recording(request):
@@ -34,7 +33,8 @@ async def use_the_sdk(node, url, token):
 
         return record
 
-    for project, transport in (("apollo", HttpTransport(bearer=token)), ("gemini", LoopbackTransport(bearer=token))):
+    for project in ("apollo", "gemini"):
+        transport = HttpTransport(bearer=token)
         node.begins(project)
         transport.request = recording(transport.request)
         key = Key(KEYS["operator"].private)
