@@ -5,7 +5,7 @@ from __future__ import annotations
 from importlib.resources import files
 from pathlib import Path
 
-from swoosh.chart import Chart, load_chart, load_released_chart
+from swoosh.chart import Chart, load_chart
 
 
 def packaged_chart() -> Chart:
@@ -21,6 +21,6 @@ def packaged_chart() -> Chart:
     own = package / "statechart.yaml"
     source = Path(__file__).parents[2] / "statechart.yaml"
     chart = load_chart((own if own.is_file() else source).read_text("utf-8"))
-    released = (load_released_chart(file.read_text("utf-8")) for file in (package / "charts").iterdir())
+    released = (load_chart(file.read_text("utf-8")) for file in (package / "charts").iterdir())
     others = sorted((each for each in released if each.hash != chart.hash), key=lambda each: int(each.version))
     return chart._replace(others=tuple(reversed(others)))
