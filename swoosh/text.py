@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import codecs
 import json
-import re
 import tomllib
 import unicodedata
 from collections import Counter
@@ -22,7 +21,10 @@ _ALLOWED_NONPRINTABLE_CHARS = "\n\t\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER
 them in ordinary text.
 """
 _TOO_DEEP, _TOO_LONG = "it is nested too deeply", "a number has too many digits"
-_TOML_ERROR_PATTERN = re.compile(r"(.*) \(at (?:line (\d+), column \d+|end of document)\)")
+_JSON_ERROR_REWORDINGS = {
+    "Illegal trailing comma before end of object": "remove the comma before }",
+    "Illegal trailing comma before end of array": "remove the comma before ]",
+}
 _TOML_ERROR_REWORDINGS = {
     "Cannot declare": "the table is there twice; move these keys into the first one",
     "Cannot overwrite a value": "the key is there twice",
@@ -101,14 +103,11 @@ def build_dict_rejecting_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, A
 
 def describe_json_error(error: json.JSONDecodeError) -> str:
     """Describe a JSON syntax error, and the line that it is in."""
-    text, comma = error.doc, error.doc.rfind(",", 0, error.pos + 1)
-    if not text.strip():
+    if not error.doc.strip():
         return "it is empty"
-    closing = text[comma + 1 :].lstrip()[:1]
-    if comma >= 0 and closing in ("}", "]") and not text[comma + 1 : error.pos].strip():
-        return f"line {text.count(chr(10), 0, comma) + 1}: remove the comma before {closing}"
-    column = f" column {error.colno}" if error.msg.endswith(" at") else ""
-    return f"line {error.lineno}: {error.msg[:80]}{column}"
+    cause = _JSON_ERROR_REWORDINGS.get(error.msg, error.msg[:80])
+    column = f" column {error.colno}" if cause.endswith(" at") else ""
+    return f"line {error.lineno}: {cause}{column}"
 
 
 def parse_toml(text: str) -> dict[str, Any]:
@@ -120,10 +119,9 @@ def parse_toml(text: str) -> dict[str, Any]:
     try:
         return tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        found = _TOML_ERROR_PATTERN.fullmatch(str(error))
-        cause, line = found.groups() if found else (str(error), None)
-        cause = _TOML_ERROR_REWORDINGS.get(cause.partition(" (")[0], cause)
-        raise ValueError(f"line {line or len(text.splitlines())}: {cause}") from None
+        cause = _TOML_ERROR_REWORDINGS.get(error.msg.partition(" (")[0], error.msg)
+        line = min(error.lineno, len(text.splitlines()))  # the end of the text is on its last line
+        raise ValueError(f"line {line}: {cause}") from None
     except ValueError:
         raise ValueError(_TOO_LONG) from None
     except RecursionError:
