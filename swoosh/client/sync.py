@@ -166,5 +166,4 @@ def _restart_clients_after_fork() -> None:
         each._restart_after_fork()
 
 
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_restart_clients_after_fork)
+os.register_at_fork(after_in_child=_restart_clients_after_fork)

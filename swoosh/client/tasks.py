@@ -1096,7 +1096,7 @@ class Board:
         return await self._propose_step("TASK_MERGED_AT_FORGE", idem_key, task=task, number=number, merged=merged)
 
     async def merge_missed(self, task: str, number: int, reason: str, *, idem_key: str | None = None) -> Outcome:
-        """Report that the task's pull request was merged, but that the base branch does not contain the task's change."""
+        """Report that the task's pull request was merged, but the base branch does not contain the task's change."""
         return await self._propose_step("TASK_MERGE_MISSED", idem_key, task=task, number=number, reason=reason)
 
     async def steer(
