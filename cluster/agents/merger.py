@@ -46,9 +46,9 @@ from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Unavailable
 from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import Delivery, TaskRules, TaskState
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 LOCAL_BRANCH_POLL_SECONDS = 5.0
 """Sets how often a merger polls the branches of a local repository.

@@ -42,7 +42,7 @@ from cluster.runtime.clock import Clock, wait_for_future_or_deadline
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, Client, State
 from swoosh.client.tasks import HOLD_REGIONS, PROGRESS_ONLY_TRANSITIONS
-from swoosh.problems import Problem
+from swoosh.status.problems import Problem
 
 IDLE_POLL_SECONDS = 10.0
 """Sets how long a worker waits before it checks an unchanged project again.

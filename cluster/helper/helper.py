@@ -52,9 +52,9 @@ from cluster.runtime.together import cancel_and_wait, run_until_first_ends
 from swoosh.client import Accepted, Board, Client, ClientError, Outcome, Unavailable
 from swoosh.client.client import RESYNC_EVENT_ID
 from swoosh.client.tasks import FullBoardSnapshot
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem, Remedy
 from swoosh.state import ConflictSource, Delivery, ForgeKind, MergeWarning
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem, Remedy
 
 SERVICE_RETRY_SECONDS = 60.0
 """Sets how long the helper waits before it restarts a project's merger or council service after a failure."""

@@ -11,9 +11,9 @@ from cluster.git.credentials import FORGE_CREDENTIALS
 from cluster.runtime.clock import Clock
 from swoosh import limits
 from swoosh.client import Accepted, Board, ClientError, Outcome, Refused
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem, Remedy
 from swoosh.state import MergeWarning
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem, Remedy
 
 CHECK_INTERVAL_SECONDS = 15.0
 

@@ -17,10 +17,10 @@ from swoosh.hashing import HASH_PREFIX
 from swoosh.machine import Machine
 from swoosh.outcome import ADVICE, Answer, Code, FactAccepted, Refused
 from swoosh.principal import CANONICAL_PREFIX, WHOOSH_CALLER_PREFIX
-from swoosh.project_status import compute_project_status
 from swoosh.regions.environment import DEFAULT_CAPACITY_POOL
 from swoosh.schema import format_type_shape
 from swoosh.state import ProjectRegions
+from swoosh.status.project_status import compute_project_status
 
 _PHASE_CODES = (Code.QUARANTINED, Code.PAUSED, Code.RECOVERING, Code.NOT_LICENSED, Code.WRONG_PHASE)
 _OUTDATED_CODES = (Code.UNKNOWN_TRANSITION, Code.INPUTS_INVALID)

@@ -35,9 +35,9 @@ from cluster.security.permissions import Permission, ProjectScope
 from cluster.telemetry import logs
 from cluster.telemetry.metrics import Gauges
 from swoosh import state
-from swoosh.project_status import get_project_condition
 from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.state import ProjectOutline
+from swoosh.status.project_status import get_project_condition
 
 routes = web.RouteTableDef()
 

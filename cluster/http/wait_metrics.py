@@ -16,12 +16,12 @@ from aiohttp import web
 from cluster.agents.policy.status.queue_status import get_running_check
 from cluster.node.node import Node
 from cluster.storage.project_summaries import TaskSelector
-from swoosh.board_waits import BUDGET_STEP
-from swoosh.issue_stops import CONTINUING_STEP
 from swoosh.machine import Applied
-from swoosh.project_status import compute_project_status
 from swoosh.state import BoardTask, MergeQueue, ProjectRegions, Task, TaskState
-from swoosh.wait_reasons import ResponsibleParty, WaitReason
+from swoosh.status.board_waits import BUDGET_STEP
+from swoosh.status.issue_stops import CONTINUING_STEP
+from swoosh.status.project_status import compute_project_status
+from swoosh.status.wait_reasons import ResponsibleParty, WaitReason
 
 PROJECTS_PER_SCRAPE = 50
 """A scrape looks at this many changed projects, and at as many others in turn."""

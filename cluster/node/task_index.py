@@ -20,7 +20,6 @@ from cluster.storage.project_summaries import scan_project
 from swoosh import state
 from swoosh.chart import Chart
 from swoosh.machine import Machine
-from swoosh.outlook import holds
 from swoosh.state import (
     BoardTask,
     FinishedTask,
@@ -31,6 +30,7 @@ from swoosh.state import (
     TaskLocation,
     as_project,
 )
+from swoosh.status.outlook import holds
 
 STATUS = {
     "OPEN": "open",

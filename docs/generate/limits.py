@@ -30,7 +30,7 @@ from swoosh import limits
 from swoosh.regions.board.fields import LEASE_MS_MAX, TASK_ID_CHARS_MAX
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.regions.board.returns import FREE_LOST_LEASES_MAX
-from swoosh.task_waits import REVIEWS_WITHOUT_VERDICT_MAX
+from swoosh.status.task_waits import REVIEWS_WITHOUT_VERDICT_MAX
 
 _INTRODUCTION = """\
 # Limits

@@ -2,8 +2,8 @@
 
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import Delivery
+from swoosh.status.problem_codes import ProblemCode
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.virtual_team import story
 from tests.helpers.standins.forge_servers.server import reply_of

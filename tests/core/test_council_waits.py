@@ -1,6 +1,6 @@
 """The status of a project whose council works on the board says what it waits for, and what to type."""
 
-from swoosh.wait_reasons import ResponsibleParty
+from swoosh.status.wait_reasons import ResponsibleParty
 from tests.helpers.core.board_council import SoloCouncil, story_with
 
 SEAT_COMMAND = "swoosh agent --role {} --agent NAME --project atlas"

@@ -9,8 +9,8 @@ from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from swoosh import state
 from swoosh.outcome import Accepted, Refused
-from swoosh.outlook import GuardPreview, PossibleTransition, iter_possible_transitions
 from swoosh.proposal import CLUSTER
+from swoosh.status.outlook import GuardPreview, PossibleTransition, iter_possible_transitions
 
 
 def outlook(solo: Solo, project: str = "") -> dict[str, PossibleTransition]:

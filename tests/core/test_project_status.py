@@ -8,8 +8,8 @@ import pytest
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from swoosh.outcome import Accepted
-from swoosh.project_status import ResponsibleParty, compute_project_status
-from swoosh.wait_reasons import ProjectCondition
+from swoosh.status.project_status import ResponsibleParty, compute_project_status
+from swoosh.status.wait_reasons import ProjectCondition
 
 
 def status(solo):

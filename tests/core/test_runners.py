@@ -6,17 +6,17 @@ from chaos.workload.solo import the_chart
 from cluster.agents.policy.views.needs import BoardNeedsCollector
 from cluster.agents.policy.views.source import BoardViewInputs
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
-from swoosh.obstacles import (
+from swoosh.outcome import Accepted
+from swoosh.state import ProjectUsage
+from swoosh.status.obstacles import (
     describe_obstacle,
     find_end_of_runner_service,
     list_obstacles,
     list_standby_problems,
     remove_misleading_remedies,
 )
-from swoosh.outcome import Accepted
-from swoosh.project_status import compute_project_status
-from swoosh.state import ProjectUsage
-from swoosh.wait_reasons import ResponsibleParty, WaitReason
+from swoosh.status.project_status import compute_project_status
+from swoosh.status.wait_reasons import ResponsibleParty, WaitReason
 from tests.helpers.core.solo_board import SoloBoard
 
 TOKEN = {"code": "forge", "text": "the token is refused", "command": "swoosh doctor /srv/atlas"}

@@ -12,13 +12,14 @@ from chaos.workload.steer import drive
 from cluster.agents.policy.views.needs import BoardNeedsCollector
 from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.http.wait_metrics import get_party_label, list_measured_waits
-from swoosh import board_waits, state
+from swoosh import state
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.merkle import MerkleMap
-from swoosh.problem_codes import GRACE_PERIOD_MS, ProblemCode
-from swoosh.project_status import compute_project_status
 from swoosh.state import AgentPool, Attempt, BoardTask, TaskRules, Wait
-from swoosh.task_waits import BoardConditions, TaskWait, find_task_wait
+from swoosh.status import board_waits
+from swoosh.status.problem_codes import GRACE_PERIOD_MS, ProblemCode
+from swoosh.status.project_status import compute_project_status
+from swoosh.status.task_waits import BoardConditions, TaskWait, find_task_wait
 
 NOW = 10 * GRACE_PERIOD_MS
 WORK = "1" * 40

@@ -9,8 +9,8 @@ import pytest
 from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from swoosh.outcome import Accepted
-from swoosh.project_status import compute_project_status
-from swoosh.wait_reasons import ResponsibleParty
+from swoosh.status.project_status import compute_project_status
+from swoosh.status.wait_reasons import ResponsibleParty
 
 REASON = {"reason": "a test"}
 

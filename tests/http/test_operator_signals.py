@@ -9,7 +9,7 @@ from cluster.agents.policy.issue_notes import build_stop_note
 from cluster.http import wait_metrics
 from cluster.network.node_list import HELPER_USER_AGENT
 from swoosh.outcome import Code, Unavailable
-from swoosh.problem_codes import ProblemCode
+from swoosh.status.problem_codes import ProblemCode
 from tests.http.event_streams import watching
 
 TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"

@@ -16,9 +16,9 @@ from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.secret_files import SecretString
 from swoosh import limits
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.issue_stops import find_forge_problem
 from swoosh.outcome import Code, build_not_admitted_response
-from swoosh.problem_codes import ProblemCode
+from swoosh.status.issue_stops import find_forge_problem
+from swoosh.status.problem_codes import ProblemCode
 from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.standins.issues import SECRET_KEYS, SECRETS, Issue, delivery, signed
 from tests.http.conftest import Serve

@@ -9,7 +9,7 @@ from cluster.agents.policy.plans import model, proposals
 from cluster.agents.policy.submissions.secret_requirements import SecretApprovalRequirement
 from cluster.agents.policy.tasks import revert
 from cluster.http.whoosh import ingest
-from swoosh import wait_reasons
+from swoosh.status import wait_reasons
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ from cluster.storage.project_summaries import TaskSelector
 from swoosh import entry
 from swoosh.errors import CorruptDataError
 from swoosh.project_cache import estimate_memory_bytes
-from swoosh.project_status import compute_project_status, does_task_affect_status
+from swoosh.status.project_status import compute_project_status, does_task_affect_status
 from tests.helpers.core import board_council
 from tests.helpers.core.eviction import evict_all
 from tests.helpers.core.walk import At, walk

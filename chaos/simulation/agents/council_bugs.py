@@ -12,9 +12,10 @@ from chaos.simulation.agents.world import Guarantee
 from chaos.simulation.mutants import Mutant
 from chaos.simulation.patching import substitute, wrap_attribute, wrap_rule
 from cluster.agents.policy.scheduling import members
-from swoosh import board_council, catalog, issue_stops
+from swoosh import board_council, catalog
 from swoosh.board_council import BoardCouncil, ClaimObstacle
 from swoosh.regions.board import verdicts
+from swoosh.status import issue_stops
 
 
 def _let_anybody_claim() -> None:

@@ -24,8 +24,8 @@ from chaos.simulation.agents.checks import find_work_attempt
 from chaos.simulation.agents.world import AgentAction, ProgramRun, World, derive_key
 from swoosh.board_council import BoardCouncil, SeatAttendance
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.issue_stops import find_forge_problem
 from swoosh.state import AttemptOutcome, AttemptRole, BoardTask, ProjectRegions, TaskState
+from swoosh.status.issue_stops import find_forge_problem
 from swoosh.wal import WalRecord
 
 STANDSTILL_SECONDS = 450.0

@@ -34,11 +34,11 @@ from swoosh.briefs import VERIFIER_LABEL
 from swoosh.catalog import SharedRegistry
 from swoosh.client import Board, Client, ClientError, FactAccepted
 from swoosh.council_description import build_board_council
-from swoosh.council_waits import list_open_roles
 from swoosh.machine import Applied
 from swoosh.proposal import CLUSTER
 from swoosh.settings import tidal_schedule
 from swoosh.state import AttemptRole, Formation, ProjectRegions, TaskState
+from swoosh.status.council_waits import list_open_roles
 
 SCANNER = "scanner"
 POLICY_SIGNER = "policy-signer"

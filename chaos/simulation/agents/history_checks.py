@@ -14,8 +14,8 @@ from chaos.simulation.agents.git import split_lines
 from chaos.simulation.agents.merge_repository import PERSON
 from chaos.simulation.agents.world import BASE, TARGET, Guarantee, World
 from cluster.agents.following.driver import NOT_FOLLOWED_WARNINGS
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import Following, RebuildChoice, TaskState
+from swoosh.status.problem_codes import ProblemCode
 
 REBUILT = "rebuilt target"
 TAKEN = "work that was taken as a copy"

@@ -19,8 +19,8 @@ from chaos.simulation.agents.world import BASE, PROJECT, TARGET, World, derive_k
 from cluster.agents.following.rebuild_request import request_target_rebuild
 from cluster.git.errors import RepositoryError
 from swoosh.client import Board, Unavailable
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import RebuildChoice
+from swoosh.status.problem_codes import ProblemCode
 
 OWNER = "owner"
 """The user runs `swoosh target rebuild` with the key of this name."""

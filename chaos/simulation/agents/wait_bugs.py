@@ -7,8 +7,8 @@ from typing import Any
 from chaos.simulation.patching import wrap_attribute
 from cluster.agents.policy.views import needs
 from cluster.http import wait_metrics
-from swoosh import board_waits, council_waits
-from swoosh.task_waits import TaskWait
+from swoosh.status import board_waits, council_waits
+from swoosh.status.task_waits import TaskWait
 
 _DECISIONS = (TaskWait.PLAN_APPROVAL, TaskWait.PUSH_PERMISSION, TaskWait.APPROVAL, TaskWait.UNDECIDED_REVIEW)
 

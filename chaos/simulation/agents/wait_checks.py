@@ -15,12 +15,12 @@ from cluster.common.slices import run_without_pauses
 from cluster.http.wait_metrics import get_party_label, list_measured_waits
 from cluster.node.boards import IndexedBoardCache
 from swoosh.council_description import build_board_council
-from swoosh.issue_stops import CONTINUING_STEP
 from swoosh.machine import Applied
-from swoosh.problem_codes import ProblemCode
-from swoosh.project_status import compute_project_status
 from swoosh.state import ProjectRegions
-from swoosh.wait_reasons import WaitReason
+from swoosh.status.issue_stops import CONTINUING_STEP
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.project_status import compute_project_status
+from swoosh.status.wait_reasons import WaitReason
 
 _ADVICE = {"target", "login", "outage", *(each for each in ProblemCode if not each.traits.stops_all_work)}
 """These kinds of entries in "Needs you" report a problem despite which agents and mergers keep trying."""

@@ -19,9 +19,9 @@ from cluster.agents.actions.base import (
 from swoosh import limits
 from swoosh.client import Accepted, Client, Draft, Outcome, Refused
 from swoosh.council_review import APPROVE
-from swoosh.council_tasks import CouncilTaskPage
 from swoosh.hlc import duration_text
 from swoosh.outcome import Code
+from swoosh.status.council_tasks import CouncilTaskPage
 
 COUNCIL_VERDICT_TRANSITION = "EXECUTION_APPROVAL_RECORDED"
 VERDICTS_PER_REQUEST_MAX = limits.ENTRY_PROPOSALS_MAX

@@ -26,9 +26,9 @@ from cluster.agents.policy.tasks.revert import append_revert_note_to_retry_reaso
 from cluster.common.text import format_as_quotation, format_name_list, to_short_line
 from swoosh import limits
 from swoosh.hashing import compute_hex_digest
-from swoosh.issue_stops import read_stop
 from swoosh.removed_tasks import describe_removed_task_refusal
 from swoosh.state import PRIORITY_NORMAL, BoardTask, SteeringAction, TaskState
+from swoosh.status.issue_stops import read_stop
 from swoosh.task_ids import derive_task_id
 
 DEFAULT_STOP_REASON = "a person stopped it"

@@ -17,8 +17,8 @@ from cluster.agents.workspace.shared_databases import find_shared_databases
 from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 _WARNING = (
     "the check has failed while agents were running, and passed without them, so they may share a port or a database. "

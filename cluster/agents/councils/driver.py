@@ -37,9 +37,9 @@ from swoosh.board_council import BoardCouncil
 from swoosh.client import Accepted, Board, Outcome, Refused, Unavailable
 from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS, BoardSnapshot, FullBoardSnapshot
 from swoosh.outcome import Code
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import TaskRules, TaskState
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 RETRY_SECONDS, ERROR_SECONDS, IDLE_SECONDS = 1.0, 10.0, 60.0
 """How long to wait after a refusal, after an error in the repository, and at most without news."""

@@ -23,8 +23,8 @@ from cluster.agents.merging.progress import MergerPassOutcome
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
 from cluster.agents.target_branch.keeper import CommitsRejected, TargetBranchManager, format_rebuilt_branch_name
 from swoosh.client.tasks import WorkLocation
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 NOT_FOLLOWED_WARNINGS = (ProblemCode.COMMITS_LEFT_OUT, ProblemCode.BASE_REWRITTEN, ProblemCode.WORK_IN_DOUBT)
 """Lists the warnings that say why the target branch does not follow the user's branch.

@@ -44,9 +44,9 @@ from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, ClientError, Refused, Unknown
 from swoosh.client.tasks import PROGRESS_ONLY_TRANSITIONS, BoardSnapshot
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import BoardTask, TaskState
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 QUIET_SECONDS = 20.0
 """A collaborator's edit of a brief counts once the issue is unchanged for this long, so several saves cost one run."""

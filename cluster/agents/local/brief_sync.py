@@ -35,9 +35,9 @@ from swoosh.briefs import has_brief_ended
 from swoosh.client import Board, ClientError
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import TaskState
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 from swoosh.text import decode_text_file, describe_read_error
 
 POLL_SECONDS, QUIET_SECONDS, RETRY_SECONDS = 1.0, 10.0, 15.0

@@ -24,8 +24,8 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.client import Board
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.problems import Problem
 from swoosh.state import TaskRules
+from swoosh.status.problems import Problem
 
 
 @dataclass(frozen=True, slots=True)

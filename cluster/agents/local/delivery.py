@@ -30,9 +30,9 @@ from cluster.runtime.paths import exists
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, ClientError
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import Delivery, TaskRules
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 
 class AcceptedWorkDeliverer:

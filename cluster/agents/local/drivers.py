@@ -15,8 +15,8 @@ from cluster.agents.merging.interfaces import CheckFinder, MergeRepository
 from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.runtime.clock import Clock
 from cluster.runtime.together import run_until_first_ends
-from swoosh.problems import Problem
 from swoosh.state import Delivery
+from swoosh.status.problems import Problem
 
 
 class ProjectDrivers:

@@ -12,8 +12,8 @@ import socket
 from collections.abc import Sequence
 from pathlib import Path
 
-from swoosh.problems import Remedy
-from swoosh.wait_reasons import format_propose_command
+from swoosh.status.problems import Remedy
+from swoosh.status.wait_reasons import format_propose_command
 
 STARTED_BY_VARIABLE = "SWOOSH_HELPER_STARTED_BY"
 _PRIVATE_WORD_PATTERN = re.compile(r"^--(?:env|teardown)\b|://[^/]*@")

@@ -27,7 +27,7 @@ from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, ClientError, Unavailable
 from swoosh.hlc import format_timestamp
-from swoosh.problems import Problem
+from swoosh.status.problems import Problem
 from swoosh.text import replace_unprintable
 
 REFRESH_INTERVAL_SECONDS = 1.0

@@ -33,8 +33,8 @@ from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Accepted, Board, ClientError, Refused
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
-from swoosh.problems import Problem
 from swoosh.state import BoardTask, TaskState, WaitCause
+from swoosh.status.problems import Problem
 
 POLL_INTERVAL_SECONDS = 1.0
 RETRY_DELAY_SECONDS = 15.0

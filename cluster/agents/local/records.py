@@ -24,8 +24,8 @@ from swoosh.client import Board, ClientError, Policy
 from swoosh.client.task_index import find_changed_tasks
 from swoosh.client.tasks import FullBoardSnapshot
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import BoardTask
+from swoosh.status.problem_codes import ProblemCode
 
 BOARD_READ_TIMEOUT_SECONDS = 5.0
 """Limits how long to wait for the cluster's board before the board in the stored run record is used instead."""

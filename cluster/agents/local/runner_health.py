@@ -35,9 +35,9 @@ from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board, ClientError, Policy, Unavailable
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import AttemptCause
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 CHECK_SECONDS = 60.0
 RECHECK_SECONDS = 15.0

@@ -23,9 +23,9 @@ from swoosh import limits
 from swoosh.client import Accepted, Board, ClientError, Outcome, Refused, Unavailable
 from swoosh.facts import LeaseHolder
 from swoosh.outcome import Code
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import Runners
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 LEASE_SECONDS = 120
 RENEW_SECONDS = 45

@@ -22,9 +22,9 @@ from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, ClientError
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import BoardTask, TaskState
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 POLL_INTERVAL_SECONDS = 20.0
 

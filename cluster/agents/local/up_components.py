@@ -36,9 +36,9 @@ from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.teardown import Teardowns
 from cluster.git.errors import RepositoryError
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends_then_cancel_in_order
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import TaskRules
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 TARGET_POLL_SECONDS = 1.0
 

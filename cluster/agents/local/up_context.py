@@ -32,8 +32,8 @@ from cluster.runtime.clock import Clock
 from swoosh.board_council import BoardCouncil
 from swoosh.client import Board, Client, ClientError
 from swoosh.client.board_view import BoardCache
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 EXPECTED_ERRORS = (RepositoryError, ServiceFailed, OSError, ValueError)
 """Lists the error types whose messages tell the user what to do, and so need no traceback."""

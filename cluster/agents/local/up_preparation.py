@@ -51,8 +51,8 @@ from cluster.local_cluster.files import get_check_disabled_marker_path, get_runn
 from cluster.runtime.paths import exists
 from cluster.shhh.process_scanner import PROCESS_SCANNER
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import MergeQueue, ProjectHold, TaskRules, TaskState
+from swoosh.status.problem_codes import ProblemCode
 
 
 class PreparedRun(NamedTuple):

@@ -25,9 +25,9 @@ from cluster.agents.policy.merging.target import TargetBranchState, list_tasks_m
 from cluster.common.text import SHORT_COMMIT_DIGITS
 from cluster.git.errors import RepositoryError
 from cluster.runtime.clock import Clock
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import Check, CheckPurpose, ConflictCause, ConflictSource
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 _CACHED_MERGES_MAX = 1_024
 

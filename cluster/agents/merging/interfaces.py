@@ -15,8 +15,8 @@ from cluster.agents.policy.commits.model import CommitChange, CommitSigningSetti
 from cluster.agents.receipts.change_format import Sign
 from cluster.agents.receipts.format import ReceiptIdentity
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.problems import Problem
 from swoosh.state import TaskRules
+from swoosh.status.problems import Problem
 
 REMOTE_POLL_SECONDS = 60.0
 """Sets how often an idle merger reads the branches of a remote."""

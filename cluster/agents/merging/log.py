@@ -23,7 +23,6 @@ from swoosh.approvals import Approvals
 from swoosh.client import Accepted, Outcome, Refused
 from swoosh.client.tasks import BoardSnapshot, FinishedCheck, WorkLocation
 from swoosh.outcome import Code
-from swoosh.problems import Problem
 from swoosh.state import (
     BoardTask,
     CheckPurpose,
@@ -33,6 +32,7 @@ from swoosh.state import (
     TaskRules,
     TaskState,
 )
+from swoosh.status.problems import Problem
 
 RACE_GUARDS = (
     "task_accepted",

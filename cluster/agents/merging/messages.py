@@ -23,9 +23,9 @@ from cluster.agents.receipts.writing import (
 from cluster.common.text import format_name_list, to_one_line
 from cluster.identities import IdentityCache
 from swoosh.client import Board
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import AttemptRole, BoardTask, Check, TaskRules
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 
 class BatchItem(NamedTuple):

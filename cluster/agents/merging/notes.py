@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.merging.problems import format_full_warning
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 BLOCKING_PROBLEMS = (ProblemCode.TARGET_CHECKED_OUT, ProblemCode.TARGET_DIVERGED, ProblemCode.REPOSITORY_ERROR)
 """Lists the problems that need a warning even while no task is waiting, since they also keep the user's commits

@@ -15,8 +15,8 @@ from cluster.agents.policy.rules import is_last_try
 from cluster.common.text import format_name_list
 from cluster.runtime.clock import Clock
 from swoosh.client.tasks import FinishedCheck
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import CheckOutcome, CheckPurpose
+from swoosh.status.problem_codes import ProblemCode
 
 RETEST_SECONDS = 600.0
 """Sets how soon a failed check that blocks the merge queue is run again, since the cause of the failure may be

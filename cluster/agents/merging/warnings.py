@@ -16,9 +16,9 @@ from cluster.agents.steps import FORBIDDEN_TEXT_PLACEHOLDER
 from cluster.common.text import sanitize_text_beginning
 from swoosh import limits
 from swoosh.client import Accepted, Board, Outcome, Refused
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import MergeQueue, MergeWarning
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 _WarningKey = tuple[str, str]
 

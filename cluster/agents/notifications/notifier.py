@@ -29,8 +29,8 @@ from cluster.runtime.backoff import ExponentialBackoff
 from cluster.runtime.clock import Clock, run_with_timeout
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client import ClientError
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 BOARD_POLL_SECONDS = 2.0
 """Sets how often the notifier polls the board. Events within one interval share a message."""

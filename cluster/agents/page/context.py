@@ -22,7 +22,7 @@ from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.clock import Clock
 from swoosh.client import Board
 from swoosh.client.tasks import FullBoardSnapshot
-from swoosh.problems import Problem
+from swoosh.status.problems import Problem
 
 NAME_CACHE_SECONDS = 2.0
 """Sets how long the page server caches the registered names of keys."""

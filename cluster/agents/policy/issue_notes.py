@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from cluster.agents.policy.handled_events import build_undated_event_entry
 from swoosh import limits
-from swoosh.issue_stops import ACCESS_TOPIC, CONTINUED_NOTE, STOP_TOPIC, TEXT_TOPIC, find_newest_note
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import BoardTask, HandledEvents
+from swoosh.status.issue_stops import ACCESS_TOPIC, CONTINUED_NOTE, STOP_TOPIC, TEXT_TOPIC, find_newest_note
+from swoosh.status.problem_codes import ProblemCode
 
 
 class IssueNoteTopic(StrEnum):
@@ -40,7 +40,7 @@ class IssueNoteTopic(StrEnum):
     MISSED_EDIT = "missed"
     """Says with ``yes`` or ``no`` whether the issue has a text that agents have not got."""
     STOP = STOP_TOPIC
-    """Says whether agents are stopped. See swoosh/issue_stops.py."""
+    """Says whether agents are stopped. See swoosh/status/issue_stops.py."""
     ACCESS = ACCESS_TOPIC
     """Says that the forge has confirmed a task that a node has added."""
 

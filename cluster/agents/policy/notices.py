@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from swoosh.problems import Problem
+from swoosh.status.problems import Problem
 
 
 class StoredNotice(msgspec.Struct, frozen=True):

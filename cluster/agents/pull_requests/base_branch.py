@@ -18,9 +18,9 @@ from cluster.agents.pull_requests.trials import find_delivered_change
 from cluster.common.text import format_name_list
 from cluster.git.errors import RepositoryError
 from swoosh.client import Board
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import BoardTask, MergeQueue, TaskRules
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 _LISTED_TASKS_MAX = 10
 

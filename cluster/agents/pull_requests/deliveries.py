@@ -49,9 +49,9 @@ from cluster.agents.pull_requests.trials import PullBranchTrial, PullBranchTrial
 from cluster.agents.pull_requests.writer import PullCommitWriter
 from cluster.git.errors import RepositoryError
 from cluster.runtime.clock import Clock
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import BoardTask, Check, Dependency, PullContent, PullState
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 DELIVERY_RETRY_SECONDS = 55.0
 """After an error, opening or updating a pull request is retried after this many seconds.

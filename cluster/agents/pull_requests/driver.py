@@ -22,8 +22,8 @@ from cluster.agents.pull_requests.log import PullEventRecorder
 from cluster.agents.pull_requests.policy import blockers
 from cluster.agents.pull_requests.watcher import PullWatcher
 from cluster.runtime.clock import Clock
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import TaskState
+from swoosh.status.problem_codes import ProblemCode
 
 PULL_REQUEST_WARNINGS = (
     *(

@@ -29,9 +29,9 @@ from cluster.agents.pull_requests.policy.decision import RecordDelivery
 from cluster.agents.pull_requests.policy.delivery import MergeCompleteness, ReappliedChangeResult
 from cluster.agents.pull_requests.trials import find_delivered_change
 from cluster.git.errors import RepositoryError
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import BoardTask, PullContent, PullState, TaskState
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 _COMMITS_SEARCHED_MAX = 100
 """SWOOSH searches at most this many of a pull request's newest commits to find the one that it wrote for a

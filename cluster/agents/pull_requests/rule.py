@@ -15,9 +15,9 @@ from cluster.agents.pull_requests.log import check_accepted_or_lost_race, was_ov
 from cluster.common.refusals import explain_unaccepted_step
 from cluster.runtime.clock import Clock
 from swoosh.client import Board, Refused
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import Delivery, TaskRules
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 STANDBY_GRACE_SECONDS = 50.0
 """If a merger cannot open pull requests, it waits this many seconds for another merger to do so.

@@ -16,9 +16,9 @@ from cluster.agents.pull_requests.policy.delivery import TaskFailure
 from cluster.agents.pull_requests.trials import PullBranchTrial
 from cluster.common.text import format_name_list
 from cluster.runtime.clock import Clock
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import Check, CheckOutcome, CheckPurpose
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 
 class PullSubmissionChecker:

@@ -49,8 +49,6 @@ from cluster.git.errors import RepositoryError
 from cluster.runtime.clock import Clock, WakeupSignal
 from swoosh.client import Unavailable
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import (
     BoardTask,
     Delivery,
@@ -58,6 +56,8 @@ from swoosh.state import (
     PullState,
     TaskState,
 )
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 MERGE_VISIBILITY_TIMEOUT_SECONDS = 300.0
 """After a forge reports a pull request as merged, the watcher waits up to this many seconds for the merge to appear on

@@ -25,9 +25,9 @@ from cluster.common.text import SHORT_COMMIT_DIGITS, format_name_list, format_pa
 from cluster.git.errors import RepositoryError
 from cluster.runtime.clock import Clock
 from swoosh.client.tasks import WorkLocation
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import CheckPurpose, MergeQueue, TaskRules, TaskState
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 _TASKS_NAMED_MAX = 10
 _RESET_TARGET_ADVICE = "To go on from where it is: swoosh target reset"

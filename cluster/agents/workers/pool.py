@@ -60,7 +60,7 @@ from swoosh.client import Client, ClientError, Rejected
 from swoosh.client.tasks import BoardSnapshot, Ending, FullBoardSnapshot
 from swoosh.hlc import duration_text
 from swoosh.state import AgentPool, AttemptCause, AttemptRole, Budget, TaskRules, TaskState
-from swoosh.task_waits import find_present_pools
+from swoosh.status.task_waits import find_present_pools
 
 BOARD_REFRESH_SECONDS = 20.0
 """While agents run, the board is read at least this often, in case a change was missed."""

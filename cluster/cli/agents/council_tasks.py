@@ -18,8 +18,8 @@ from cluster.cli.common.project_status import fetch_project_status, format_statu
 from cluster.common.text import to_one_line
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client, Key, Rejected
-from swoosh.council_tasks import CouncilTaskPage, CouncilTaskRow, CouncilTaskStage
 from swoosh.outcome import Code
+from swoosh.status.council_tasks import CouncilTaskPage, CouncilTaskRow, CouncilTaskStage
 from swoosh.text import replace_unprintable
 
 if TYPE_CHECKING:

@@ -23,8 +23,8 @@ from cluster.cli.common.questions import confirm_or_abort
 from cluster.common.text import SHORT_COMMIT_DIGITS, format_name_list
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import MergeWarning, RebuildChoice
+from swoosh.status.problem_codes import ProblemCode
 
 if TYPE_CHECKING:
     from cluster.agents.target_branch.policy.reset import TargetResetPlan

@@ -28,9 +28,9 @@ from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.project_options import project_option
 from cluster.common.text import to_one_line
 from swoosh.client import Board, Client, Key
-from swoosh.council_tasks import CouncilTaskRow
 from swoosh.hashing import refers_to_commit_or_evidence
 from swoosh.state import BoardTask, LineComment
+from swoosh.status.council_tasks import CouncilTaskRow
 
 _commit_option = click.option(
     "--commit",

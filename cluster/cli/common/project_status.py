@@ -12,7 +12,13 @@ import msgspec
 
 from swoosh.client import Client, Rejected
 from swoosh.hlc import duration_text
-from swoosh.wait_reasons import UNUSED_PROJECT_WAIT_TEXT, ProjectCondition, ProjectStatus, ResponsibleParty, WaitReason
+from swoosh.status.wait_reasons import (
+    UNUSED_PROJECT_WAIT_TEXT,
+    ProjectCondition,
+    ProjectStatus,
+    ResponsibleParty,
+    WaitReason,
+)
 
 MAX_PROJECTS_SHOWN = 10
 

@@ -40,7 +40,7 @@ from cluster.cli.operations.reminders import iter_backup_failure, iter_reminder_
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Client
 from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
-from swoosh.wait_reasons import ProjectCondition
+from swoosh.status.wait_reasons import ProjectCondition
 
 WATCH_INTERVAL_SECONDS = 1.0
 STATUS_TIMEOUT_SECONDS = 1.8

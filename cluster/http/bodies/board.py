@@ -15,9 +15,9 @@ from swoosh.board_council import BoardCouncil
 from swoosh.catalog import SharedRegistry
 from swoosh.client.task_index import STATE_DISPLAY_ORDER, TaskGroup, get_task_index, list_first_tasks_in_state
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
-from swoosh.council_tasks import CouncilTaskLister, CouncilTaskPage
 from swoosh.errors import Malformed
 from swoosh.state import find_project_hold
+from swoosh.status.council_tasks import CouncilTaskLister, CouncilTaskPage
 
 
 def require_project_can_have_board(project: state.Project) -> state.Project:

@@ -11,10 +11,10 @@ from swoosh import wal
 from swoosh.catalog import SharedRegistry
 from swoosh.chart import Chart, Transition
 from swoosh.drawing import LIFECYCLE_REGION, iter_node_regions, list_drawn_phases
-from swoosh.outlook import PossibleTransition, iter_possible_transitions
 from swoosh.proposal import CLUSTER
 from swoosh.rewording import reword_reason
 from swoosh.state import Project, as_project
+from swoosh.status.outlook import PossibleTransition, iter_possible_transitions
 
 
 def describe_next_steps(

@@ -7,9 +7,9 @@ from bisect import bisect_right
 from swoosh import state
 from swoosh.catalog import SharedRegistry
 from swoosh.chart import Chart
-from swoosh.project_status import compute_project_status
 from swoosh.proposal import CLUSTER
 from swoosh.state import ProjectOutline
+from swoosh.status.project_status import compute_project_status
 
 
 def select_page(project_ids: list[str], search: str, after: str, limit: int) -> tuple[list[str], dict[str, object]]:

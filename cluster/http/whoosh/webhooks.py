@@ -66,10 +66,10 @@ from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hashing import compute_hex_digest
-from swoosh.issue_stops import is_followed_with_token
 from swoosh.outcome import Code
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import BoardTask, Project, ProjectOutline, as_project
+from swoosh.status.issue_stops import is_followed_with_token
 
 RESPONSE_TIMEOUT_SECONDS = 4.0
 """A webhook gets its response within this time. Gitea disconnects after five seconds, and the other forges after

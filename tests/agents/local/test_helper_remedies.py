@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from cluster.agents.local.helper_remedies import STARTED_BY_VARIABLE, choose_restart_remedy
-from swoosh.obstacles import list_obstacles
-from swoosh.problems import Problem
 from swoosh.state import MergeQueue
+from swoosh.status.obstacles import list_obstacles
+from swoosh.status.problems import Problem
 
 
 @pytest.mark.parametrize(

@@ -15,9 +15,9 @@ from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
-from swoosh.problem_codes import GRACE_PERIOD_MS, ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import AgentPool, AttemptCause, BoardTask, MergeQueue, MergeWarning, ProjectUsage, TaskRules
+from swoosh.status.problem_codes import GRACE_PERIOD_MS, ProblemCode
+from swoosh.status.problems import Problem
 
 
 class Run:

@@ -18,8 +18,8 @@ from cluster.helper.helper_problems import HelperProblemReporter
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Board
-from swoosh.obstacles import describe_obstacle, list_obstacles
 from swoosh.state import AttemptCause
+from swoosh.status.obstacles import describe_obstacle, list_obstacles
 from tests.helpers.agents.worker_world import World, sdk
 
 TOKEN = "plain-words-that-no-scanner-knows"

@@ -7,8 +7,8 @@ from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState
 from cluster.agents.pull_requests.policy import blockers
 from cluster.agents.pull_requests.policy.checks import BaselineChecks, classify_unpassed_checks
 from swoosh import limits
-from swoosh.problem_codes import ProblemCode, get_traits
 from swoosh.state import Delivery
+from swoosh.status.problem_codes import ProblemCode, get_traits
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.virtual_team import on_virtual_time, story
 from tests.helpers.standins.forge_servers.github import GitHubServer

@@ -4,8 +4,8 @@ import pytest
 
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.client.tasks import Ending, Report
-from swoosh.issue_stops import read_stop
 from swoosh.state import Delivery
+from swoosh.status.issue_stops import read_stop
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.virtual_team import on_virtual_time, story
 from tests.helpers.standins.forge_servers.github import GitHubServer

@@ -7,7 +7,7 @@ from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.revert.reverter import TaskReverter
 from cluster.agents.take.outstanding import read_work_missing_from_user_branch
 from cluster.agents.workspace.repository import GitRepository
-from swoosh.problem_codes import ProblemCode
+from swoosh.status.problem_codes import ProblemCode
 from tests.helpers.agents.forge_team import LINES, plan, read, subjects, team
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.worker_world import PROJECT

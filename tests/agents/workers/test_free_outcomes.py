@@ -18,7 +18,7 @@ from swoosh import state
 from swoosh.client.tasks import BoardSnapshot, Ending, Report
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, Budget, TaskRules, Usage, Wait
-from swoosh.task_waits import REVIEWS_WITHOUT_VERDICT_MAX
+from swoosh.status.task_waits import REVIEWS_WITHOUT_VERDICT_MAX
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.worker_world import PROJECT, World, sdk
 

@@ -13,7 +13,7 @@ from cluster.git.command import AGENT_EMAIL_SUFFIX
 from cluster.git.errors import RepositoryError
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.state import TaskRules
-from swoosh.task_waits import TaskWait
+from swoosh.status.task_waits import TaskWait
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.scripts import ScriptedTeam, until
 from tests.helpers.agents.worker_world import PROJECT, sdk

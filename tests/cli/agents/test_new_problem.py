@@ -8,10 +8,10 @@ from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.views.routes import select_view_builder
 from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.common.slices import run_without_pauses
-from swoosh import problem_codes
 from swoosh.client import Board
-from swoosh.problems import Problem
 from swoosh.state import MergeQueue
+from swoosh.status import problem_codes
+from swoosh.status.problems import Problem
 from tests.cli.boards import home, step
 from tests.helpers.agents.issue_project import site
 from tests.helpers.node.terminal import typed

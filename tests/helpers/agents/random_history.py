@@ -20,8 +20,8 @@ from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.take.taker import TakeOptions
 from cluster.local_cluster.home import find_repository_home
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import RebuildChoice
+from swoosh.status.problem_codes import ProblemCode
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.rewriting import Rewriting
 from tests.helpers.agents.worker_world import Killed

@@ -10,9 +10,9 @@ from cluster.agents.policy.merging.problems import format_full_warning
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.take.untaken import list_untaken_work
 from cluster.local_cluster.home import find_repository_home
-from swoosh.problem_codes import get_traits
-from swoosh.problems import Problem
 from swoosh.state import RebuildChoice
+from swoosh.status.problem_codes import get_traits
+from swoosh.status.problems import Problem
 from tests.helpers.agents.merging import MergeProject
 
 

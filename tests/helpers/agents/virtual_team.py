@@ -27,8 +27,8 @@ from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Accepted, Board, Client, Key
 from swoosh.client.tasks import Report
 from swoosh.client.transport import SystemClientEntropy
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import Delivery, MergeQueue, TaskRules
+from swoosh.status.problem_codes import ProblemCode
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.worker_world import PROJECT, World, _Wire
 from tests.helpers.standins.forge_servers.github import GitHubServer

@@ -11,7 +11,7 @@ from cluster.node.boards import IndexedBoardCache
 from swoosh.council_description import build_board_council
 from swoosh.hashing import compute_hex_digest
 from swoosh.outcome import Accepted
-from swoosh.project_status import compute_project_status
+from swoosh.status.project_status import compute_project_status
 
 SEATS = {"lead": "alice", "build": "bob", "test": "carol"}
 DAY_MS = 86_400_000

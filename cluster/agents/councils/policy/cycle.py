@@ -19,8 +19,8 @@ from swoosh import limits
 from swoosh.board_council import BoardCouncil, Opening, is_task_running
 from swoosh.client.task_index import sort_by_start_order
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
-from swoosh.issue_stops import find_forge_problem
 from swoosh.state import TaskState
+from swoosh.status.issue_stops import find_forge_problem
 
 SETUP_RETRY_MS = 10 * 60_000
 """Sets how long to wait before a failed setup command is tried again, since it may have failed only because the

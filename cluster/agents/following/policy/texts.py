@@ -10,9 +10,9 @@ from collections.abc import Sequence
 from cluster.agents.following.policy.work import TargetChange, UnclearWorkReason
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.common.text import SHORT_COMMIT_DIGITS, format_name_list, format_path_list
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import RebuildChoice
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 REBUILD_COMMAND = "swoosh target rebuild"
 _LISTED_WORK_NAMES_MAX = 8

@@ -45,11 +45,11 @@ from cluster.common.text import format_count_with_noun, format_name_list, to_sho
 from swoosh import briefs
 from swoosh.board_council import BoardCouncil
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.council_waits import list_open_roles
-from swoosh.issue_stops import read_stop
-from swoosh.problem_codes import ProblemCode
 from swoosh.regions.board.verdicts import APPROVE
 from swoosh.state import BoardTask, CriterionVerdict, ForgeKind, ProposedTask, TaskState
+from swoosh.status.council_waits import list_open_roles
+from swoosh.status.issue_stops import read_stop
+from swoosh.status.problem_codes import ProblemCode
 
 _LIST_CHARS_MAX = 8_000
 _VERDICT_LIST_CHARS_MAX = 22_000

@@ -27,8 +27,8 @@ from cluster.agents.issues.policy.steps import IssueStep
 from cluster.agents.issues.policy.writes import IneffectiveComment, IssueWrite
 from cluster.agents.policy.inert_text import escape_as_one_line
 from cluster.agents.policy.tasks.source_issue import derive_issue_brief_id
-from swoosh.issue_stops import awaits_access_check
 from swoosh.state import ProjectHold
+from swoosh.status.issue_stops import awaits_access_check
 
 
 def find_next_step(facts: IssueFacts) -> IssueStep | None:

@@ -9,7 +9,7 @@ from cluster.agents.issues.policy.facts import IssueFacts
 from cluster.agents.issues.policy.issue_view import STATUS, IssueView
 from cluster.agents.issues.policy.status_comment import explain_why_issue_is_not_taken
 from cluster.agents.issues.policy.writes import PostIssueComment, post_once
-from swoosh.issue_stops import find_forge_problem
+from swoosh.status.issue_stops import find_forge_problem
 
 
 def reply_to_label_change(view: IssueView, facts: IssueFacts) -> Iterator[PostIssueComment]:

@@ -26,8 +26,8 @@ from cluster.agents.policy.views import needs
 from cluster.agents.policy.views.cards import ColourTone
 from cluster.agents.policy.views.needs import NeedForPerson
 from swoosh.hashing import compute_hex_digest
-from swoosh.problem_codes import GRACE_PERIOD_MS
 from swoosh.state import BoardTask, SteeringAction, TaskState, WaitCause
+from swoosh.status.problem_codes import GRACE_PERIOD_MS
 
 LASTING_SECONDS = GRACE_PERIOD_MS / 1000
 """A need is an obstacle once the driver has seen it for this long."""

@@ -56,9 +56,9 @@ from cluster.agents.policy.status.task_status import (
 )
 from cluster.agents.policy.tasks.dropping import format_dropped_dependency_warning
 from cluster.common.text import SHORT_COMMIT_DIGITS, to_short_line
-from swoosh.issue_stops import find_forge_problem
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import BoardTask, TaskState, WaitCause
+from swoosh.status.issue_stops import find_forge_problem
+from swoosh.status.problem_codes import ProblemCode
 
 _QUOTED_ANSWER_CHARS_MAX = 600
 STOP_NOTICE = "The agents are stopped, and their work is kept. Comment `/swoosh retry` to continue."

@@ -1,4 +1,4 @@
-"""Decides when the agents of an issue stop and continue. swoosh/issue_stops.py says what a stop does."""
+"""Decides when the agents of an issue stop and continue. swoosh/status/issue_stops.py says what a stop does."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from cluster.agents.issues.policy.steps import SteerTask
 from cluster.agents.policy.handled_events import build_undated_event_entry
 from cluster.agents.policy.issue_notes import IssueNoteTopic, build_stop_note, is_note_about_to_expire
 from cluster.common.text import sanitize_text
-from swoosh.issue_stops import read_stop
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import BoardTask, SteeringAction
+from swoosh.status.issue_stops import read_stop
+from swoosh.status.problem_codes import ProblemCode
 
 
 def decide_stop_steps(facts: IssueFacts) -> Iterator[SteerTask]:

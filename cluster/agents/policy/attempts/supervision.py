@@ -22,7 +22,6 @@ from cluster.common.text import to_short_line
 from swoosh import budgets
 from swoosh.briefs import is_verification_outdated
 from swoosh.client.tasks import Ending, FullBoardSnapshot
-from swoosh.issue_stops import find_forge_problem
 from swoosh.state import (
     Attempt,
     AttemptCause,
@@ -35,6 +34,7 @@ from swoosh.state import (
     Usage,
     UsageTotal,
 )
+from swoosh.status.issue_stops import find_forge_problem
 
 BUDGET_STOP_GRACE_SECONDS = 3.0
 """An agent's program may keep running for this many seconds after a budget is spent.

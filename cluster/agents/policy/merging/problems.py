@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.common.text import format_path_list, to_one_line
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 
 def format_full_warning(warning: Problem) -> str:

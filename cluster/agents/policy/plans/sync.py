@@ -47,10 +47,10 @@ from cluster.agents.policy.tasks.dropping import format_dropped_dependency_warni
 from cluster.common.text import format_name_list, get_secret_scanner
 from cluster.shhh.report import select_quarantining_findings
 from swoosh import limits
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.removed_tasks import outcome
 from swoosh.state import PRIORITY_NORMAL, TASK_ORDER_SPACING, BoardTask, TaskState
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 PlanItemHashes = Mapping[str, tuple[str, ...]]
 """Maps the id of each open plan item, in plan order, to the hashes of the item's fields and dependencies."""

@@ -58,8 +58,8 @@ from swoosh.client.check_status import MergedCheckStatus, get_merged_check_statu
 from swoosh.client.task_index import IndexedTasks, count_board_tasks
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.hlc import duration_text
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import AgentPool, BoardTask, MergeQueue, ProjectHold, ProjectUsage, TaskRules, TaskState
+from swoosh.status.problem_codes import ProblemCode
 
 LISTED_TASKS_MAX = 20
 """The text report lists at most this many merged tasks, and as many waiting ones."""

@@ -14,7 +14,7 @@ from swoosh.briefs import VERIFIER_LABEL, find_verified_brief, get_brief
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.commit_source import CommitSource
 from swoosh.state import AttemptRole, BoardTask, TaskState
-from swoosh.task_waits import list_labels_of_present_members
+from swoosh.status.task_waits import list_labels_of_present_members
 
 REVIEW_TURN_TIMEOUT_MS = 30 * 60_000
 """After a submission has waited this many milliseconds, any council member may review it, regardless of whose turn

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from cluster.common.text import to_one_line
 from swoosh.client.task_index import get_task_index
 from swoosh.state import AgentPool, AttemptOutcome, AttemptRole, BoardTask
-from swoosh.task_waits import find_present_pools
+from swoosh.status.task_waits import find_present_pools
 
 if TYPE_CHECKING:
     from swoosh.client.tasks import BoardSnapshot

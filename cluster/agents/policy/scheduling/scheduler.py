@@ -19,7 +19,7 @@ Tasks that have conflicted in the same files are redone one after the other; sid
 again. A task waits only for one that agents and mergers can move on without a person, so it cannot wait for ever.
 
 If a council works on the board, a member takes only what its cycle allows now (members.py). Whether a task needs a
-person is decided in swoosh/task_waits.py.
+person is decided in swoosh/status/task_waits.py.
 
 These functions run at each change of the board. They use its index, which also keeps the order of the tasks.
 """
@@ -38,12 +38,12 @@ from cluster.agents.policy.submissions.unpushed import is_push_due
 from swoosh.briefs import find_recorded_brief
 from swoosh.client.task_index import TaskGroup, get_task_index, sort_by_start_order
 from swoosh.client.tasks import BoardSnapshot
-from swoosh.issue_stops import find_forge_problem
 from swoosh.limits import DEPENDENCIES_MAX
 from swoosh.regions.board.dependencies import is_or_depends_on_task
 from swoosh.regions.board.fields import NEEDED_TASKS_MAX
 from swoosh.state import AgentPool, Attempt, AttemptOutcome, AttemptRole, BoardTask, TaskState
-from swoosh.task_waits import BoardConditions, TaskWait, find_task_wait, may_be_merged_next
+from swoosh.status.issue_stops import find_forge_problem
+from swoosh.status.task_waits import BoardConditions, TaskWait, find_task_wait, may_be_merged_next
 
 INCONCLUSIVE_OUTCOMES = (AttemptOutcome.INTERRUPTED, AttemptOutcome.UNAVAILABLE)
 """These outcomes of an attempt have external causes, so they do not show whether the task can be done."""

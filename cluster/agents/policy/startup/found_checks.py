@@ -7,9 +7,9 @@ import shlex
 from collections.abc import Mapping, Sequence
 
 from cluster.agents.policy.ecosystems.detection import DetectedCheckCommand
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import TaskRules
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 
 def build_outsider_warning(found: DetectedCheckCommand) -> Problem:

@@ -1,7 +1,7 @@
 """Derives what a task is doing or waiting for, as one typed value.
 
 The log keeps a task as flat fields, some of which outlive the state in which they were set. This module collects the
-details that a person should see, and swoosh/task_waits.py decides who must act. Views match on the resulting status:
+details that a person should see, and swoosh/status/task_waits.py decides who must act. Views match on the resulting status:
 task_wording.py puts it into words, and views/needs.py says what a person must do about it.
 """
 
@@ -23,8 +23,6 @@ from cluster.agents.policy.tasks.unmerged_dependencies import (
 from swoosh import budgets
 from swoosh.board_council import ClaimObstacle, CouncilSeat
 from swoosh.client.check_status import MergedCheckStatus, get_merged_check_status
-from swoosh.issue_stops import find_forge_problem
-from swoosh.problem_codes import ProblemCode
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import (
     AgentInputRequest,
@@ -36,7 +34,9 @@ from swoosh.state import (
     RunningCheck,
     TaskState,
 )
-from swoosh.task_waits import TaskWait, find_seat_required_by_task, requires_unfilled_role
+from swoosh.status.issue_stops import find_forge_problem
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.task_waits import TaskWait, find_seat_required_by_task, requires_unfilled_role
 
 if TYPE_CHECKING:
     from swoosh.client.tasks import BoardSnapshot

@@ -11,11 +11,11 @@ from cluster.agents.policy.views.cards import Badge, ColourTone
 from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.common.text import to_one_line, to_short_line
 from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance
-from swoosh.council_waits import CouncilWaitReasonFinder
 from swoosh.hlc import duration_text
-from swoosh.obstacles import remove_misleading_remedies
 from swoosh.state import TaskState
-from swoosh.wait_reasons import ResponsibleParty, WaitReason
+from swoosh.status.council_waits import CouncilWaitReasonFinder
+from swoosh.status.obstacles import remove_misleading_remedies
+from swoosh.status.wait_reasons import ResponsibleParty, WaitReason
 
 PHASES = ("PLAN", "WORK", "REVIEW", "REVERB")
 _BADGE_BY_ATTENDANCE = {

@@ -1,9 +1,9 @@
 """Builds the single list of needs, the things that wait for a person, with the most urgent first.
 
 The page, the report, the live summary, `swoosh tasks`, `swoosh review` and the notifications show this list, and treat
-all kinds of needs alike. swoosh/task_waits.py decides which tasks need a person. To add a kind, write a function in
+all kinds of needs alike. swoosh/status/task_waits.py decides which tasks need a person. To add a kind, write a function in
 ``_PROJECT_NEED_FINDERS``; or, for a wait of a task, a ``NeedKind`` in ``_TASK_NEEDS_BY_URGENCY`` and its case in
-``_classify_task_need``. A problem that a driver raises needs only its row in swoosh/problem_codes.py.
+``_classify_task_need``. A problem that a driver raises needs only its row in swoosh/status/problem_codes.py.
 
 Each need has a ``key`` that identifies its event. The key is derived from the board, so it is the same at each read and
 after a restart. The next question or submission of the same task has another key.
@@ -54,12 +54,8 @@ from cluster.common.text import (
 )
 from swoosh import budgets
 from swoosh.client.task_index import TaskGroup, get_task_index
-from swoosh.council_waits import format_role_claim_command, list_open_roles
 from swoosh.hashing import compute_hex_digest
-from swoosh.issue_stops import find_forge_problem
 from swoosh.limits import REVIEW_ROUNDS_MAX
-from swoosh.obstacles import describe_obstacle, list_runner_obstacles, list_standby_problems
-from swoosh.problem_codes import GRACE_PERIOD_MS, ProblemCode
 from swoosh.state import (
     AgentInputRequest,
     AttemptCause,
@@ -72,7 +68,11 @@ from swoosh.state import (
     TaskState,
     WaitCause,
 )
-from swoosh.task_waits import TaskWait
+from swoosh.status.council_waits import format_role_claim_command, list_open_roles
+from swoosh.status.issue_stops import find_forge_problem
+from swoosh.status.obstacles import describe_obstacle, list_runner_obstacles, list_standby_problems
+from swoosh.status.problem_codes import GRACE_PERIOD_MS, ProblemCode
+from swoosh.status.task_waits import TaskWait
 
 NEED_SENTENCE_CHARS_MAX = 400
 _LISTED_NAMES_MAX = 5

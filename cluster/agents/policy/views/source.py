@@ -15,9 +15,9 @@ from cluster.agents.policy.status.task_status import TaskStatus, derive_task_sta
 from cluster.common.text import to_one_line
 from swoosh import budgets
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
-from swoosh.problems import Problem
 from swoosh.state import AgentPool, AttemptCause, AttemptRole, BoardTask, RunningCheck
-from swoosh.task_waits import BoardConditions, TaskWait, find_present_pools, find_task_wait
+from swoosh.status.problems import Problem
+from swoosh.status.task_waits import BoardConditions, TaskWait, find_present_pools, find_task_wait
 
 _SHOWN_PRINCIPAL_CHARS = 20
 

@@ -22,8 +22,8 @@ from cluster.agents.policy.status.task_status import (
 )
 from cluster.agents.policy.views.source import BoardViewInputs
 from cluster.common.text import to_short_line, to_short_reason
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import AgentInputRequest
+from swoosh.status.problem_codes import ProblemCode
 
 _PLAIN_FIRST_WORD_PATTERN = re.compile(r"[a-z]+(?:[ ,:;]|$)")
 

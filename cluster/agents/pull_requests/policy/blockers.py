@@ -13,9 +13,9 @@ from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, Forg
 from cluster.agents.pull_requests.policy.decision import PullSnapshot
 from cluster.agents.pull_requests.policy.feedback import format_login_or_check_name
 from cluster.common.text import format_name_list, to_short_line
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import BoardTask, PullState
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
 
 BLOCKER_WARNING_CODES = (ProblemCode.PULL_REQUEST_BLOCKED, ProblemCode.BASE_CHECK_FAILS)
 SEPARATE_WARNINGS_MAX = 8

@@ -29,9 +29,9 @@ from cluster.agents.pull_requests.policy.feedback import (
     list_repeated_failed_checks,
 )
 from cluster.agents.pull_requests.policy.reply_comments import PostPullComment
-from swoosh.issue_stops import read_stop
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import BoardTask, Delivery, PullContent, PullRequest, PullState, SteeringAction, TaskState
+from swoosh.status.issue_stops import read_stop
+from swoosh.status.problem_codes import ProblemCode
 
 _OWN_CLOSE_WINDOW_MS = 60_000
 """SWOOSH announces in a comment that it closes a pull request.

@@ -27,9 +27,9 @@ from cluster.agents.pull_requests.policy import agent_texts
 from cluster.agents.pull_requests.policy.agent_texts import PullTexts
 from cluster.agents.pull_requests.policy.checkboxes import keep_ticks
 from cluster.common.text import SHORT_COMMIT_DIGITS, to_one_line, to_short_line
-from swoosh.issue_stops import STOP_TOPIC, find_newest_note
 from swoosh.limits import REVIEW_ROUNDS_MAX
 from swoosh.state import BoardTask, FindingKind, PullRequest, WaitCause
+from swoosh.status.issue_stops import STOP_TOPIC, find_newest_note
 
 _TASK_CHARS = 8_000
 _USER_KEY_NAME = "person"

@@ -27,8 +27,8 @@ from cluster.agents.pull_requests.policy.feedback import (
     format_login_or_check_name,
 )
 from cluster.common.text import SHORT_COMMIT_DIGITS, to_short_line
-from swoosh.issue_stops import read_stop
 from swoosh.state import BoardTask, PullRequest, TaskState
+from swoosh.status.issue_stops import read_stop
 
 _QUOTED_REMARK_CHARS = 200
 _LONG_FEEDBACK_NOTICE = (

@@ -27,7 +27,6 @@ from cluster.common.slices import run_without_pauses
 from cluster.local_cluster.home import RepositoryHome
 from swoosh import state
 from swoosh.client.tasks import FullBoardSnapshot
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import (
     AgentInputRequest,
     AgentPool,
@@ -39,6 +38,7 @@ from swoosh.state import (
     UsageTotal,
     Wait,
 )
+from swoosh.status.problem_codes import ProblemCode
 
 pytestmark = pytest.mark.slow
 

@@ -11,8 +11,6 @@ from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs, L
 from cluster.common.slices import run_without_pauses
 from swoosh.client.task_index import IndexedTasks
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
-from swoosh.problem_codes import GRACE_PERIOD_MS, ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import (
     AgentInputRequest,
     AgentPause,
@@ -38,6 +36,8 @@ from swoosh.state import (
     Verdict,
     Wait,
 )
+from swoosh.status.problem_codes import GRACE_PERIOD_MS, ProblemCode
+from swoosh.status.problems import Problem
 
 NOW = 1_767_268_800_000
 TODAY = "2026-01-01"

@@ -11,8 +11,8 @@ import re
 from collections.abc import Mapping
 from typing import Protocol
 
-from swoosh.problem_codes import ProblemCode
 from swoosh.state import BoardTask, TaskRules
+from swoosh.status.problem_codes import ProblemCode
 
 STOP_TOPIC = "stop"
 TEXT_TOPIC = "text"

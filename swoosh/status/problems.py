@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from swoosh.problem_codes import Heading, Traits, build_runner_heading, get_traits
 from swoosh.state import MergeWarning, RunnerProblem
+from swoosh.status.problem_codes import Heading, Traits, build_runner_heading, get_traits
 
 _COMMAND_PROMPT = "$ "
 """A stored warning has no field for a command. One that stops all work keeps it in ``detail``, behind this prefix."""

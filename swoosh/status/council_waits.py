@@ -11,11 +11,11 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from swoosh.board_council import BoardCouncil, Opening, SeatAttendance, is_goal_being_planned, is_task_running
-from swoosh.board_waits import describe_stops, describe_waits_outside_cycle
-from swoosh.issue_stops import CONTINUING_STEP
 from swoosh.state import BoardTask
-from swoosh.task_waits import BoardConditions, TaskWait, find_seat_required_by_task, find_task_wait
-from swoosh.wait_reasons import (
+from swoosh.status.board_waits import describe_stops, describe_waits_outside_cycle
+from swoosh.status.issue_stops import CONTINUING_STEP
+from swoosh.status.task_waits import BoardConditions, TaskWait, find_seat_required_by_task, find_task_wait
+from swoosh.status.wait_reasons import (
     ResponsibleParty,
     SuggestedCommand,
     WaitReason,

@@ -16,10 +16,7 @@ import msgspec
 from swoosh import budgets
 from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance, build_role_label
 from swoosh.briefs import find_recorded_brief, get_proposed_criteria
-from swoosh.issue_stops import find_forge_problem
 from swoosh.merkle import MerkleMap
-from swoosh.problem_codes import GRACE_PERIOD_MS, ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import (
     AgentPool,
     AttemptOutcome,
@@ -32,7 +29,10 @@ from swoosh.state import (
     TaskState,
     WaitCause,
 )
-from swoosh.wait_reasons import ResponsibleParty
+from swoosh.status.issue_stops import find_forge_problem
+from swoosh.status.problem_codes import GRACE_PERIOD_MS, ProblemCode
+from swoosh.status.problems import Problem
+from swoosh.status.wait_reasons import ResponsibleParty
 
 REVIEWS_WITHOUT_VERDICT_MAX = 10
 """After this many reviews without a verdict, whatever the causes, a submission needs a person.

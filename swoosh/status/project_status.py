@@ -16,19 +16,30 @@ import msgspec
 import swoosh.all_rules  # noqa: F401  (registers every guard, effect and input the chart names)
 from swoosh import budgets, retry_hints
 from swoosh.board_council import BoardCouncil
-from swoosh.board_waits import BUDGET_STEP, build_board_conditions, count_task_waits, describe_board_waits, is_counted
 from swoosh.catalog import Context, SharedRegistry, find_inputs_type, run_guard
 from swoosh.chart import Chart
 from swoosh.council_description import build_board_council
 from swoosh.council_review import CouncilReview
-from swoosh.council_waits import CouncilWaitReasonFinder
-from swoosh.obstacles import describe_obstacle, list_obstacles, remove_misleading_remedies
-from swoosh.outside_waits import build_asset_wait_reason, find_absent_majority, find_missing_health, is_key_revoked
 from swoosh.proposal import CLUSTER
 from swoosh.regions.license import is_license_active
 from swoosh.settings import PLAN_FROM_BRIEF, REVIEW_OPTIONAL, tidal_schedule
 from swoosh.state import BoardTask, MergeQueue, ProjectRegions, Task
-from swoosh.wait_reasons import (
+from swoosh.status.board_waits import (
+    BUDGET_STEP,
+    build_board_conditions,
+    count_task_waits,
+    describe_board_waits,
+    is_counted,
+)
+from swoosh.status.council_waits import CouncilWaitReasonFinder
+from swoosh.status.obstacles import describe_obstacle, list_obstacles, remove_misleading_remedies
+from swoosh.status.outside_waits import (
+    build_asset_wait_reason,
+    find_absent_majority,
+    find_missing_health,
+    is_key_revoked,
+)
+from swoosh.status.wait_reasons import (
     UNUSED_PROJECT_WAIT_TEXT,
     ProjectCondition,
     ProjectStatus,

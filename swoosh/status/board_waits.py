@@ -16,11 +16,11 @@ from msgspec.structs import replace
 
 from swoosh import budgets
 from swoosh.board_council import BoardCouncil
-from swoosh.issue_stops import CONTINUING_STEP, is_board_followed_with_token, may_be_stopped, may_be_unchecked
 from swoosh.merkle import MerkleMap
 from swoosh.state import AttemptRole, BoardTask, MergeQueue, ProjectRegions, TaskState, find_project_hold
-from swoosh.task_waits import BoardConditions, TaskWait, find_present_pools, find_task_wait, has_given_up
-from swoosh.wait_reasons import SuggestedCommand, WaitReason, format_task_count
+from swoosh.status.issue_stops import CONTINUING_STEP, is_board_followed_with_token, may_be_stopped, may_be_unchecked
+from swoosh.status.task_waits import BoardConditions, TaskWait, find_present_pools, find_task_wait, has_given_up
+from swoosh.status.wait_reasons import SuggestedCommand, WaitReason, format_task_count
 
 BUDGET_STEP = "BUDGETS_SET"
 

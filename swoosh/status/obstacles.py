@@ -9,10 +9,10 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from swoosh.problem_codes import ProblemCode
-from swoosh.problems import Problem
 from swoosh.state import MergeQueue, ProjectRegions, Runner, Runners
-from swoosh.wait_reasons import ResponsibleParty, WaitReason
+from swoosh.status.problem_codes import ProblemCode
+from swoosh.status.problems import Problem
+from swoosh.status.wait_reasons import ResponsibleParty, WaitReason
 
 
 def list_obstacles(queue: MergeQueue, now_ms: int) -> list[Problem]:

@@ -10,7 +10,7 @@ from swoosh.facts import StoredFact
 from swoosh.guards import find_pending_asset
 from swoosh.hashing import digest
 from swoosh.state import Council, EnvironmentRegion
-from swoosh.wait_reasons import (
+from swoosh.status.wait_reasons import (
     ResponsibleParty,
     SuggestedCommand,
     WaitReason,
