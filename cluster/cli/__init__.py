@@ -14,7 +14,7 @@ import gc
 import io
 import sys
 from importlib import import_module
-from importlib.util import find_spec, resolve_name
+from importlib.util import resolve_name
 
 import click
 from click.shell_completion import CompletionItem
