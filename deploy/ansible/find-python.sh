@@ -8,15 +8,15 @@ set -eu
 folder=$1 named=$2
 cd /
 
-# Sets `path`, or else `problem`.
+# Sets `path`. If that Python cannot be used, it fails, and `problem` says why.
 examine() {
     path=$("$1" -I -c 'import os, sys; sys.version_info[:2] == (3, 14) and print(os.path.realpath(sys.executable))' 2> /dev/null) || path=
-    case $path in
-        '') problem="$1 is missing, or is not Python 3.14" ;;
-        /home/* | /root/* | /run/user/*) problem="$path is in a home folder, which the services cannot read" ;;
-        *) return 0 ;;
-    esac
-    return 1
+    problem="$1 is missing, or is not Python 3.14"
+    [ -n "$path" ] || return 1
+    problem="$path is in a home folder, which the services cannot read"
+    for hidden in /home /root /run/user; do # as with the units' ProtectHome
+        case $path in "$hidden"/*) return 1 ;; esac
+    done
 }
 
 if [ -n "$named" ]; then

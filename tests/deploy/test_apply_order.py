@@ -114,7 +114,7 @@ class Machines:
         (release / "bin").mkdir(parents=True)
         (release / "bin/python").symlink_to(sys.executable)
         (generated / "release.py").write_text("")
-        edit(generated / "find-python.sh", "/home/* | /root/* | ", "")  # the tests' own Python may be there
+        edit(generated / "find-python.sh", "/home /root ", "")  # the tests' own Python may be there
         (folder / "etc/systemd/system").mkdir(parents=True)
         own = {
             "ansible_become": False,

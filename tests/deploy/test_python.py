@@ -97,9 +97,10 @@ def test_the_machines_own_python_is_used_only_if_other_users_can_run_it(machine)
     assert machine.find() == (0, [str(machine.own)])
 
 
-def test_a_python_in_a_home_is_not_used_since_the_units_hide_homes(machine):
-    machine.set_own_python("#!/bin/sh\necho /home/ada/python3.14\n")
-    problem = "/home/ada/python3.14 is in a home folder, which the services cannot read"
+@pytest.mark.parametrize("hidden", ["/home", "/root", "/run/user"])
+def test_a_python_in_a_home_is_not_used_since_the_units_hide_homes(machine, hidden):
+    machine.set_own_python(f"#!/bin/sh\necho {hidden}/ada/python3.14\n")
+    problem = f"{hidden}/ada/python3.14 is in a home folder, which the services cannot read"
     assert machine.find() == (LACKING, [platform.machine(), problem])
     advice = "Correct swoosh_python in inventory.yaml, or remove it, and apply brings a Python."
     assert machine.find(named=machine.own) == (1, [f"{problem}. {advice}"])

@@ -52,7 +52,7 @@ class _SwarmFile(NamedTuple):
 
 
 class Swarm(docker.DockerPlatform):
-    """Writes a stack, whose services, labels and networks have the names that those of a converted cluster already have."""
+    """Writes a stack, whose services, labels and networks keep the names that a converted cluster has."""
 
     settings_type = SwarmSettings
 

@@ -167,7 +167,7 @@ class Systemd(Platform):
         return f"""\
 # Ansible's inventory for this cluster. After a change, run ./apply, which takes the options of ansible-playbook.
 # The nodes' machines are added by themselves. Variables such as ansible_user work as usual.
-# apply brings Python 3.14 to a machine that lacks the command python3.14. To use another, set swoosh_python to its path.
+# apply brings Python 3.14 to a machine that lacks it. To use a Python of your own, set swoosh_python to its path.
 all:
   vars:
     # Without keepalives, apply would keep waiting for a machine that has lost power.
