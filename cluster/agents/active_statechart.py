@@ -6,11 +6,9 @@ A program checks this once, before it changes anything. Drivers then send each s
 from __future__ import annotations
 
 from cluster.common.refusals import OLD_STATECHART_MESSAGE
+from cluster.common.versions import LAST_RELEASE_STATECHART
 from swoosh.client import Client, ClientError
 from swoosh.proposal import CLUSTER
-
-OLDEST_SUPPORTED_STATECHART = 12
-"""Is the statechart of the last release, which stays active during a rolling upgrade."""
 
 
 class StatechartTooOld(ClientError):
@@ -20,5 +18,5 @@ class StatechartTooOld(ClientError):
 async def require_supported_statechart(client: Client) -> None:
     """Raise ``StatechartTooOld`` unless the active statechart is supported. Also raise the errors of a read."""
     state = await client.state(CLUSTER, projection=["Chart"])
-    if state and int(state.projection["Chart"]["Version"]) < OLDEST_SUPPORTED_STATECHART:
+    if state and int(state.projection["Chart"]["Version"]) < LAST_RELEASE_STATECHART:
         raise StatechartTooOld(OLD_STATECHART_MESSAGE)

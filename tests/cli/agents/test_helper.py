@@ -7,9 +7,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cluster.agents.active_statechart import OLDEST_SUPPORTED_STATECHART
 from cluster.cli.common.queries import iter_project_rows
 from cluster.common.refusals import OLD_STATECHART_MESSAGE
+from cluster.common.versions import LAST_RELEASE_STATECHART
 from cluster.helper.helper import (
     ACTIVATION_POLL_SECONDS,
     FAILURE_REMINDER_SECONDS,
@@ -51,7 +51,7 @@ def state_with_statechart(version):
 
 
 async def test_a_cluster_without_a_leader_does_not_end_a_helper(monkeypatch: pytest.MonkeyPatch) -> None:
-    healthy = state_with_statechart(OLDEST_SUPPORTED_STATECHART)
+    healthy = state_with_statechart(LAST_RELEASE_STATECHART)
     listed = await run_helper(monkeypatch, lambda now: refused("NO_QUORUM", 503) if now < 10 else healthy)
     assert len(listed) == 1
 
@@ -61,7 +61,7 @@ async def test_a_helper_asks_once_for_the_activation_of_a_newer_statechart_and_w
 
     def answer(now):
         asked_at.append(now)
-        return state_with_statechart(OLDEST_SUPPORTED_STATECHART - 1 if now < 60 else OLDEST_SUPPORTED_STATECHART)
+        return state_with_statechart(LAST_RELEASE_STATECHART - 1 if now < 60 else LAST_RELEASE_STATECHART)
 
     (listed_at,) = await run_helper(monkeypatch, answer)
     assert listed_at >= 60 and len(asked_at) == 60 / ACTIVATION_POLL_SECONDS + 1

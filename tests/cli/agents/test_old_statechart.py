@@ -1,14 +1,15 @@
-"""What runs agents or moves branches stops with one message while a statechart before that of 0.14.0 is active."""
+"""What runs agents or moves branches stops with one message while a statechart before the last release's is active."""
 
 import asyncio
 import subprocess
 
 import pytest
 
-from cluster.agents.active_statechart import OLDEST_SUPPORTED_STATECHART, StatechartTooOld, require_supported_statechart
+from cluster.agents.active_statechart import StatechartTooOld, require_supported_statechart
 from cluster.agents.mcp.session import join_project
 from cluster.chaos.programs import SWOOSH_COMMAND
 from cluster.common.refusals import OLD_STATECHART_MESSAGE
+from cluster.common.versions import LAST_RELEASE_STATECHART
 from cluster.config import packaged_chart
 from cluster.local_cluster.home import ClusterMembershipFile, find_repository_home
 from cluster.runtime.clock import SystemClock
@@ -22,8 +23,8 @@ from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 @pytest.fixture
 async def old_node(tmp_path, monkeypatch):
-    """A node under statechart 11, whose project has the repository in the working directory."""
-    monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", released_chart(OLDEST_SUPPORTED_STATECHART - 1))
+    """A node under such a statechart, whose project has the repository in the working directory."""
+    monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", released_chart(LAST_RELEASE_STATECHART - 1))
     node = UnreplicatedNode()
     repository = Repository(tmp_path / "atlas")
     repository.commit({"README.md": "# Atlas\n"})
@@ -52,7 +53,7 @@ async def test_an_agent_cannot_join_through_mcp(old_node, tmp_path):
 
 async def test_the_statechart_of_the_last_release_is_supported(monkeypatch, tmp_path):
     charts = {int(each.version): each for each in (packaged_chart(), *packaged_chart().others)}
-    monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", charts[OLDEST_SUPPORTED_STATECHART])
+    monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", charts[LAST_RELEASE_STATECHART])
     async with (
         listening(UnreplicatedNode()) as url,
         Client([url], key=Key.load(key_file(tmp_path, "operator"))) as client,
