@@ -139,13 +139,13 @@ PLACES = (
         thing="YAML",
         names="yaml",
         homes=(
-            "swoosh/chart.py",
+            "swoosh/yaml_text.py",
             "cluster/agents/plans/front_matter.py",
             "cluster/chaos/plan.py",
             "cluster/directory/platforms/yaml_files.py",
             "cluster/agents/policy/startup/suggested_checks.py",
         ),
-        advice="let chart.py read it; only other tools' files and chaos plans have readers of their own",
+        advice="read it with swoosh.yaml_text; the other places write YAML, or need the lines of its values",
     ),
     Place(
         thing="the error of decoding",

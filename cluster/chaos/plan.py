@@ -10,7 +10,6 @@ import math
 from collections.abc import Collection
 from enum import StrEnum
 from pathlib import Path
-from typing import Any
 
 import msgspec
 import yaml
@@ -18,6 +17,7 @@ import yaml
 from cluster.runtime.exits import ExitCode
 from swoosh import text
 from swoosh.settings_errors import convert_settings
+from swoosh.yaml_text import parse_yaml
 
 
 class FaultKind(StrEnum):
@@ -235,17 +235,6 @@ class InvalidChaosPlan(Exception):
     """Signals that a chaos plan is invalid. The message describes the problem and its location."""
 
 
-class _PlanLoader(yaml.SafeLoader):
-    """Refuses a repeated key, whose first value would be lost. Unlike ``parse_strict_yaml``, it allows ``<<``."""
-
-    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
-        keys = [key for key, _ in node.value]
-        for place, key in enumerate(keys):
-            if any(key.value == earlier.value for earlier in keys[:place]):
-                raise ValueError(f"line {key.start_mark.line + 1}: the key {key.value} is there twice; remove one")
-        return super().construct_mapping(node, deep=deep)
-
-
 def read_chaos_plan(path: Path) -> Plan:
     """Read a plan from a YAML or JSON file.
 
@@ -253,8 +242,8 @@ def read_chaos_plan(path: Path) -> Plan:
         InvalidChaosPlan: The file cannot be read, or is not a valid plan.
     """
     try:
-        parsed = convert_settings(_PlanLoader(text.decode_text_file(path.read_bytes())).get_single_data(), Plan)
-    except (OSError, ValueError, yaml.YAMLError) as error:
+        parsed = convert_settings(parse_yaml(text.decode_text_file(path.read_bytes())), Plan)
+    except (OSError, ValueError) as error:
         raise InvalidChaosPlan(f"{path}: {error}") from None
     problems = list(_find_plan_problems(parsed))
     if problems:

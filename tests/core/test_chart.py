@@ -209,7 +209,7 @@ def test_all_faults_are_reported_at_once() -> None:
         ("", "is empty"),
         ("- a list", "exactly"),
         ("a: [", "does not parse"),
-        (TEXT.replace("    CONTROL_RESUMED:", "    CONTROL_PAUSED:"), "duplicate keys"),
+        (TEXT.replace("    CONTROL_RESUMED:", "    CONTROL_PAUSED:"), "is there twice"),
         ("machine: !!python/object/apply:os.getcwd []", "does not parse"),
     ],
 )

@@ -54,10 +54,10 @@ def test_a_role_is_described_in_the_format_of_whoosh() -> None:
     ("text", "fault"),
     [
         ("roles: [", "does not parse"),
-        ("roles: {a: , a: }", "duplicate keys ['a']"),
+        ("roles: {a: , a: }", "the key a is there twice"),
         ("", "is empty"),
         ("roles:\n\tux:", "line 2: indent with spaces, not with a tab"),
-        ("roles:\n  ux:\n  ux:", "line 3: duplicate keys ['ux']"),
+        ("roles:\n  ux:\n  ux:", "line 3: the key ux is there twice"),
         ("roles:\n  ux: 2026-13-45", "line 2: '2026-13-45' looks like a date"),
         ("roles:\n  - \x01", "line 2: control characters"),
         ("roles: " + "[" * 1_000_000, "more than 10000 lists"),

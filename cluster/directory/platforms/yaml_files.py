@@ -14,6 +14,7 @@ import msgspec
 import yaml
 
 from cluster.config.values import Misconfigured
+from swoosh import yaml_text
 from swoosh.settings_errors import convert_settings, refuse_no_break_spaces
 from swoosh.text import decode_text_file, describe_read_error
 
@@ -25,8 +26,8 @@ YamlChanges = Mapping[tuple[str, ...], object]
 
 
 def parse_yaml(text: str) -> Any:
-    """Return the document in ``text`` as plain values."""
-    return yaml.SafeLoader(text).get_single_data()
+    """Return the document in ``text`` as the platforms' tools read it. Raise ValueError if it has a key twice."""
+    return yaml_text.parse_yaml(text, has_octal_numbers=True)
 
 
 def read_settings[SettingsT](path: Path, kind: type[SettingsT]) -> SettingsT:
@@ -37,7 +38,7 @@ def read_settings[SettingsT](path: Path, kind: type[SettingsT]) -> SettingsT:
         return convert_settings(parse_yaml(text), kind)
     except OSError as error:
         raise Misconfigured(f"{path}: {describe_read_error(error)}") from None
-    except (yaml.YAMLError, ValueError) as error:
+    except ValueError as error:
         raise Misconfigured(f"{path}: {error}") from None
 
 
@@ -51,7 +52,7 @@ def set_yaml_values(text: str, changes: YamlChanges, path: Path) -> str:
             text = f"{text[:start]}: {quote_yaml(value)}{text[end:]}"
         if parse_yaml(text) == expected:
             return text
-    except KeyError, yaml.YAMLError:
+    except KeyError, ValueError, yaml.YAMLError:
         pass
     settings = ", ".join(keys[-1] for keys in changes)
     raise Misconfigured(f"{path} cannot be changed; write each of {settings} on a line of its own, without anchors")
