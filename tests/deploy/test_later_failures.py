@@ -1,6 +1,7 @@
 """`swoosh prepare` refuses what the platform, the helper or the backup would refuse later."""
 
 import json
+import re
 import shutil
 from pathlib import Path
 
@@ -23,11 +24,14 @@ def originals(tmp_path_factory):
 
 @pytest.fixture
 def prepare_with(originals, tmp_path):
-    def prepare(platform, lines):
+    def prepare(platform, lines, *, replaces=True):
         directory = shutil.copytree(originals / platform, tmp_path / "cluster")
         indent = "      " if platform == "systemd" else ""
-        with (directory / FILES[platform]).open("a", encoding="utf-8") as file:
-            file.write(f"{indent}{lines}\n")
+        path = directory / FILES[platform]
+        text = path.read_text(encoding="utf-8")
+        for key in re.findall(r"(?m)^(\w+):", lines) if replaces else ():
+            text = re.sub(rf"(?m)^{indent}{key}:.*\n({indent} .*\n)*", "", text)
+        path.write_text(f"{text}{indent}{lines}\n", encoding="utf-8")
         return swoosh("prepare", directory, catch_exceptions=False)
 
     return prepare
@@ -95,6 +99,24 @@ def test_a_mistake_that_is_hard_to_see_is_named(originals, tmp_path, file, old, 
     directory = shutil.copytree(originals / "systemd", tmp_path / "cluster")
     edit(directory / file, old, new)
     assert message in swoosh("prepare", directory).output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("platform", "key", "value"),
+    [("swarm", "port", 81), ("systemd", "disks", "{node-1: /mnt}"), ("kubernetes", "image", "a")],
+)
+def test_a_setting_that_the_file_already_has_is_refused(prepare_with, platform, key, value):
+    done = prepare_with(platform, f"{key}: {value}", replaces=False)
+    assert done.exit_code != 0 and f"the key {key} is there twice" in done.output, done.output
+
+
+@pytest.mark.slow
+def test_percent_and_dollar_reach_the_helper_under_systemd(prepare_with, tmp_path):
+    done = prepare_with("systemd", "helper_options: [--env, 'URL=p%40ss', --teardown, 'sh %d/drop ${NAME}']")
+    assert done.exit_code == 0, done.output
+    unit = (tmp_path / "cluster/generated/drop-ins/swoosh-helper.conf").read_text()
+    assert ' "--env" "URL=p%%40ss" "--teardown" "sh %d/drop $${NAME}"\n' in unit
 
 
 @pytest.mark.slow

@@ -21,6 +21,7 @@ import msgspec
 from cluster.agents.local.records import load_run_record
 from cluster.agents.policy.rules import NOTIFY_URLS_VARIABLE
 from cluster.common.text import to_one_line
+from cluster.common.unit_files import quote_command_word
 from cluster.local_cluster.files import get_service_settings_path, get_up_log_path
 from cluster.local_cluster.home import RepositoryHome, get_user_config_folder, replace_private_file
 from cluster.runtime.children import ChildProcess, StdioTarget
@@ -209,7 +210,7 @@ class SystemdUnit:
 
     async def install_and_start(self) -> None:
         """Write the unit, start it now and at each boot, and wait until `swoosh up` runs."""
-        command = " ".join(map(_quote_for_unit, build_service_command(self.home)))
+        command = " ".join(map(quote_command_word, build_service_command(self.home)))
         target = "multi-user.target" if _is_root() else "default.target"
         began_ms = self.clock.wall_us() // 1000
         self.path.parent.mkdir(parents=True, exist_ok=True)
@@ -247,12 +248,6 @@ class SystemdUnit:
 
 def _is_root() -> bool:
     return os.geteuid() == 0
-
-
-def _quote_for_unit(word: str) -> str:
-    """Quote a word of ``ExecStart``, in which systemd would expand specifiers and variables."""
-    escapes = {"\\": "\\\\", '"': '\\"', "\n": "\\n", "%": "%%", "$": "$$"}
-    return '"' + "".join(escapes.get(each, each) for each in word) + '"'
 
 
 def _build_systemctl_command(*words: str) -> tuple[str, ...]:

@@ -19,6 +19,7 @@ import msgspec
 from msgspec.structs import replace
 from uv import find_uv_bin
 
+from cluster.common.unit_files import quote_command_word
 from cluster.config import packaged_chart
 from cluster.config.values import Address, Misconfigured, format_address, is_host_and_port, parse_address, require_host
 from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url, is_ip_address, render_balancer
@@ -357,7 +358,7 @@ def _define_services(
     variables = build_client_variables(cluster, *urls)
     endpoints = ["EnvironmentFile=", *(f'Environment="{name}={value}"' for name, value in variables.items())]
     keys = bundle_file_set(cluster, cluster.helper)
-    options = map(quote_yaml, settings.helper_options)
+    options = map(_quote_helper_option, settings.helper_options)
     name = f"{settings.prefix}-helper"
     lines = [*_render_start(settings, " ".join([program, "helper --key %d/helper.pem", *options]), keys), *endpoints]
     lines.append("Environment=SWOOSH_HELPER_STARTED_BY=apply")
@@ -375,6 +376,11 @@ def _define_services(
     lines = [*_render_start(settings, command, keys), *endpoints, "Restart=on-failure", "RestartSec=5min"]
     for machine in settings.backups:
         yield _Service(ServiceKind.BACKUP, name, machine, lines, {keys: "root"})
+
+
+def _quote_helper_option(word: str) -> str:
+    """Quote an option so that it arrives as written, except for ``%d/``, which stands for the helper's files."""
+    return quote_command_word(word).replace("%%d/", "%d/")
 
 
 def _define_node(
