@@ -1,4 +1,5 @@
-"""Keeps ``apply`` from installing an older release by accident, or one that cannot open the nodes' stores.
+"""Keeps ``apply`` from installing an older release by accident, one that cannot open the nodes' stores, or one
+that would refuse requests because the last upgrade was never activated.
 
 A store can be opened by each release that has the active statechart. The nodes say which releases they run, and which
 statechart is active. For the time in which they are down, the directory remembers the release that was last installed.
@@ -33,6 +34,8 @@ class RunningNodes(NamedTuple):
     chart_hashes: tuple[str, ...]
     """Lists their active statecharts."""
     are_majority: bool
+    missed_activation: str | None = None
+    """Says what to do if all members run the last release, but have not activated its statechart."""
 
 
 class _Record(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -55,6 +58,8 @@ def accept_release(directory: PlatformDirectory, release: Release, ask_nodes: Ca
     nodes = ask_nodes()
     versions = nodes.versions if nodes.are_majority else (*nodes.versions, record.version or "")
     newest = max(versions, key=parse_version)
+    if nodes.missed_activation and parse_version(release.version)[:2] > parse_version(newest)[:2]:
+        raise Misconfigured(f"{nodes.missed_activation}. Nothing was applied")
     if parse_version(release.version) < parse_version(newest):
         refusal = f"apply would replace SWOOSH {newest} with the older {release.version}, so nothing was applied"
         _require_statechart(nodes, release.statechart, refusal)

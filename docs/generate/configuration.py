@@ -159,6 +159,8 @@ removes a brought Python once no service uses it, and when you uninstall.
   [activated an upgrade](../upgrades.md#upgrade-a-cluster), you can go back: run
   `swoosh prepare my-cluster --allow-downgrade` with the new release. Then install the old release on your workstation,
   name its image if your platform has one, and apply.
+- It refuses to upgrade a cluster whose nodes all run the last release, but have not activated its statechart. Run
+  `swoosh upgrade activate` with that release first.
 - It refuses to deploy to another place than before. Under Swarm and Compose, the place is the swarm or the Docker host,
   together with the `name` in `docker.yaml`. On Kubernetes, the place is the Kubernetes cluster and the namespace. If
   you intend to change the place, add `--move`. Under systemd, the `name` in `inventory.yaml` cannot change at all.

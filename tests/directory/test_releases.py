@@ -3,9 +3,11 @@
 import os
 import subprocess
 import zipfile
+from unittest.mock import AsyncMock
 
 import pytest
 
+from cluster.cli.operations import health_survey
 from cluster.config import Misconfigured, packaged_chart
 from cluster.directory import genesis, platform_creation, releases
 from cluster.directory.opening import open_platform_directory
@@ -60,6 +62,47 @@ def test_going_back_needs_a_permission_a_majority_and_the_old_statechart(directo
     releases.end_downgrade(directory)
     releases.accept_release(directory, NEW, lambda: running(OLD, OLD))
     refuse(OLD, running(NEW, OLD), "--allow-downgrade")
+
+
+def answer(monkeypatch, statechart, *versions):
+    """Let the first nodes of three answer, with these releases and this active statechart."""
+    consensus = {"peers": [{"id": f"n{number}"} for number in range(3)]}
+    reports = {
+        f"n{number}": {"version": version, "chart_hash": CHARTS[statechart].hash, "consensus": consensus}
+        for number, version in enumerate(versions)
+    }
+    survey = AsyncMock(return_value=health_survey.ClusterHealthSurvey(reports, {}))
+    monkeypatch.setattr(health_survey, "fetch_health_at_any_address", survey)
+
+
+def test_apply_waits_for_the_activation_of_the_last_release(directory, monkeypatch):
+    answer(monkeypatch, 11, "0.14.0", "0.14.0", "0.14.0")
+    for _ in range(2):
+        refusal = run_command("prepare", directory.path, "--applied", "", code=1)
+        assert "activate first" in refusal and "Nothing was applied" in refusal
+    run_command("prepare", directory.path, "--installs", "0.14.1 12")
+
+
+@pytest.mark.parametrize(
+    ("statechart", "versions"),
+    [
+        (12, ["0.14.0"] * 3),
+        (11, ["0.13.0"] * 3),
+        (11, [VERSION, "0.14.0", "0.14.0"]),
+        (11, ["0.14.0"] * 2),
+        (11, []),
+    ],
+    ids=["activated", "older", "in the middle", "a node is down", "new"],
+)
+def test_apply_upgrades_any_other_cluster(directory, monkeypatch, statechart, versions):
+    answer(monkeypatch, statechart, *versions)
+    run_command("prepare", directory.path, "--applied", "")
+
+
+@pytest.mark.parametrize("statechart", [11, 12])
+def test_apply_ends_with_the_advice_to_activate_if_requests_wait_for_that(directory, monkeypatch, statechart):
+    answer(monkeypatch, statechart, *[VERSION] * 3)
+    assert ("swoosh upgrade activate" in run_command("prepare", directory.path, "--finished")) is (statechart == 11)
 
 
 @pytest.mark.slow

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 from msgspec.structs import replace
@@ -24,6 +25,9 @@ from cluster.directory.preparation import prepare_directory
 from cluster.directory.revisions import allow_older_workstation, allow_overwriting, check_applied_revisions
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists
+
+if TYPE_CHECKING:
+    from cluster.cli.operations.health_survey import ClusterHealthSurvey
 
 
 @click.command(epilog="Example: swoosh prepare my-cluster")
@@ -51,7 +55,12 @@ from cluster.runtime.paths import exists
     hidden=True,
     help="For DIRECTORY/apply: only check that the nodes may get the image with this release.",
 )
-@click.option("--finished", is_flag=True, hidden=True, help="For DIRECTORY/apply: only note that it has succeeded.")
+@click.option(
+    "--finished",
+    is_flag=True,
+    hidden=True,
+    help="For DIRECTORY/apply: only note that it has succeeded, and say if an activation is needed.",
+)
 def prepare(
     path: Path, applied: str | None, overwrite: str | None, allow_downgrade: bool, installs: str | None, finished: bool
 ) -> None:
@@ -65,6 +74,8 @@ def prepare(
         if finished:
             _forget_earlier_endpoints(directory)
             releases.end_downgrade(directory)
+            if advice := _survey_nodes(directory).describe_needed_activation():
+                print_message(f"WARNING: {advice}")
             return
         if installs is not None:
             releases.accept_release(directory, _parse_release(installs), partial(_ask_nodes, directory))
@@ -98,17 +109,23 @@ def _parse_release(text: str) -> Release:
     return Release(found[1], int(found[2]))
 
 
-def _ask_nodes(directory: PlatformDirectory) -> releases.RunningNodes:
-    """Ask the members for their releases, at any address of the cluster."""
+def _survey_nodes(directory: PlatformDirectory) -> ClusterHealthSurvey:
+    """Ask the members for their health, at any address of the cluster."""
     from cluster.cli.common.errors import run_async_command  # most runs ask no node, and these take long to load
     from cluster.cli.operations.health_survey import fetch_health_at_any_address
 
-    found = run_async_command(fetch_health_at_any_address(directory.summary.addresses, directory.cluster_id))
+    return run_async_command(fetch_health_at_any_address(directory.summary.addresses, directory.cluster_id))
+
+
+def _ask_nodes(directory: PlatformDirectory) -> releases.RunningNodes:
+    """Ask the members for their releases."""
+    found = _survey_nodes(directory)
     reports = [report for report in found.reports.values() if "empty_disk" not in report]
     return releases.RunningNodes(
         versions=tuple(report["version"] for report in reports),
         chart_hashes=tuple(report["chart_hash"] for report in reports),
         are_majority=2 * len(reports) > len(found.member_ids),
+        missed_activation=found.explain_missed_activation(),
     )
 
 
