@@ -5,6 +5,7 @@ The chaos run's checker finds nothing lost, and every call is answered. The last
 
 import asyncio
 import json
+import re
 
 import pytest
 
@@ -91,6 +92,9 @@ async def test_nothing_is_lost_in_an_upgrade_with_a_rollback(release, tmp_path):
     result = await run_fault_plan(
         PLAN, directory, seed=0, proxies=True, drive=drive, version=release, running_version=release
     )
-    assert (result.wrong, result.thin) == ([], [])
+    assert result.thin == []
+    # The checker knows only the callers' requests, so it must find the activation, and nothing else.
+    assert len(result.wrong) == 1, result.wrong
+    assert re.fullmatch(r"@cluster: nobody asked for it: \S+, CHART_ACTIVATED at seq 1", result.wrong[0])
     print(f"{len(result.steps)} acknowledged steps in {len(result.faults)} restarts")
     await assert_replays(clusters[0], "node-2", PACKAGE_ROOT)
