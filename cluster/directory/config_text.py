@@ -25,9 +25,7 @@ def iter_toml_strings(table: Mapping[str, Any], prefix: str = "") -> Iterator[tu
 def replace_members_section(text: str, members: Mapping[str, Address]) -> str:
     """Return ``text`` with exactly these ``members``."""
     without = set_toml_keys(text, "members", dict.fromkeys(text_file.parse_toml(text)["members"]))
-    return set_toml_keys(
-        without, "members", {name: format_address(members[name]) for name in sorted(members, reverse=True)}
-    )
+    return set_toml_keys(without, "members", {name: format_address(members[name]) for name in sorted(members)})
 
 
 def replace_listen_addresses(text: str, node: NodeLocation) -> str:
