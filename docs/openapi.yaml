@@ -2009,21 +2009,9 @@ components:
         facts: {type: array, items: {type: string}}
       additionalProperties: false
 
-    GuardsV1:
-      type: object
-      description: "The guards' results, as the five booleans that SWOOSH v1.0.0 returned"
-      required: [LicenseOK, BackbeatOK, QuorumOK, PolicyOK, MCPHealthy]
-      properties:
-        LicenseOK: {type: boolean}
-        BackbeatOK: {type: boolean}
-        QuorumOK: {type: boolean}
-        PolicyOK: {type: boolean}
-        MCPHealthy: {type: boolean}
-      additionalProperties: false
-
     Accepted:
       type: object
-      required: [success, state_hash, quarantined, duplicate, project, transition, idem_key, index, seq, hlc, state_pre_hash, state_post_hash, record_hash, guard_outcomes, guards_v1, decision]
+      required: [success, state_hash, quarantined, duplicate, project, transition, idem_key, index, seq, hlc, state_pre_hash, state_post_hash, record_hash, guard_outcomes, decision]
       properties:
         success: {const: true}
         status: {const: 200, description: "Present only in the items of `outcomes`"}
@@ -2040,7 +2028,6 @@ components:
         state_post_hash: {$ref: "#/components/schemas/Hash"}
         record_hash: {$ref: "#/components/schemas/Hash"}
         guard_outcomes: {type: array, items: {$ref: "#/components/schemas/GuardOutcome"}}
-        guards_v1: {$ref: "#/components/schemas/GuardsV1"}
         decision: {type: string, description: The id of its Decision Record}
         changes:
           type: array
@@ -2242,7 +2229,7 @@ components:
 
     Refused:
       type: object
-      required: [success, error, code, failing_guard, reasons, state_hash, hlc_last, quarantined, retryable, help, guard_outcomes, guards_v1]
+      required: [success, error, code, failing_guard, reasons, state_hash, hlc_last, quarantined, retryable, help, guard_outcomes]
       properties:
         success: {const: false}
         status: {description: "In the items of `outcomes`, the HTTP status that this proposal would have got alone"}
@@ -2258,7 +2245,6 @@ components:
         retryable: {type: boolean, description: The same proposal may succeed later}
         help: {type: string, description: "Advice on what to do next"}
         guard_outcomes: {type: array, items: {$ref: "#/components/schemas/GuardOutcome"}}
-        guards_v1: {$ref: "#/components/schemas/GuardsV1"}
         record: {type: object, description: "With IDEM_KEY_REUSED: what the key was used for"}
         findings:
           type: array

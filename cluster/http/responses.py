@@ -1,6 +1,6 @@
 """Maps outcomes to an HTTP status, body and headers. No other module chooses a status.
 
-Every body has the texts and fields of release v1.0.0 (`success`, `error`, `state_hash`, `quarantined`, `guards_v1`) and
+Every body has the texts and fields of release v1.0.0 (`success`, `error`, `state_hash`, `quarantined`) and
 the fields of the design brief (reason and failing guard). A 4xx status is final for the attempt that got it. A 503
 response says whether the proposal may have been admitted. A 500 status means a bug.
 """
@@ -24,7 +24,6 @@ from swoosh.outcome import (
     Answer,
     Code,
     FactAccepted,
-    GuardOutcome,
     Refused,
     Unavailable,
     build_not_admitted_response,
@@ -120,31 +119,6 @@ the cause of the refusal may be gone later.
 
 _PRESSURE_SCALED_CODES = CLUSTER_CONDITION_CODES | {Code.RATE_LIMITED}
 
-_V1_GUARD_FAMILIES = {
-    "LicenseOK": frozenset({"license_active", "license_denied", "license_unavailable", "grace_over_or_denied"}),
-    "BackbeatOK": frozenset({"window_open", "new_window"}),
-    "QuorumOK": frozenset(
-        {"quorum_certificate", "operator_or_quorum", "council_quorate", "quorate_or_formed", "electorate_valid"}
-    ),
-    "PolicyOK": frozenset({"policy_clear", "content_clear"}),
-    "MCPHealthy": frozenset(
-        {"tools_green", "tools_green_or_unused", "tools_green_or_unused_v2", "tools_pinned_or_unneeded"}
-    ),
-}
-_ALL_V1_GUARDS_PASSED = dict.fromkeys(_V1_GUARD_FAMILIES, True)
-_V1_GUARD_BY_GATE_CODE = {Code.NOT_LICENSED: "LicenseOK", Code.QUARANTINED: "PolicyOK"}
-
-
-def compute_legacy_guard_flags(outcomes: tuple[GuardOutcome, ...], code: Code | None = None) -> dict[str, bool]:
-    """Compute the five guard flags that responses have had since release v1.0.0, by name.
-
-    Each flag stands for a family of guards. A flag is false if a guard of its family has refused, or if the refusal
-    ``code`` comes from the corresponding gate.
-    """
-    failed = {outcome.name for outcome in outcomes if not outcome.ok}
-    closed = None if code is None else _V1_GUARD_BY_GATE_CODE.get(code)
-    return {name: not (guards & failed) and name != closed for name, guards in _V1_GUARD_FAMILIES.items()}
-
 
 # --- documents --------------------------------------------------------------------------------------------------------
 
@@ -179,7 +153,6 @@ def _build_accepted_body(answer: Accepted) -> dict[str, Any]:
         "state_post_hash": answer.state_post_hash,
         "record_hash": answer.record_hash,
         "guard_outcomes": answer.guard_outcomes,
-        "guards_v1": _ALL_V1_GUARDS_PASSED,
         "decision": answer.decision,
     }
     return body if answer.changes is None else {**body, "changes": answer.changes}
@@ -199,7 +172,6 @@ def _build_refusal_body(answer: Refused) -> dict[str, Any]:
         "retryable": advice.retryable,
         "help": answer.advice or advice.do,
         "guard_outcomes": answer.guard_outcomes,
-        "guards_v1": compute_legacy_guard_flags(answer.guard_outcomes, answer.code),
     }
     if answer.findings:
         body["findings"] = answer.findings

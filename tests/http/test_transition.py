@@ -20,7 +20,6 @@ async def test_an_accepted_proposal_is_answered_with_its_record(node: Unreplicat
     assert reply.body["transition"] == "PROJECT_CREATED" and reply.body["project"] == "apollo"
     assert reply.body["state_hash"] == reply.body["state_post_hash"] == node.head("apollo")
     assert [outcome["name"] for outcome in reply.body["guard_outcomes"]] == ["authorised"]
-    assert all(reply.body["guards_v1"].values())
     assert reply.headers["X-Swoosh-Node"] == "n1" and reply.headers["X-Swoosh-Leader"] == "n1"
     assert reply.headers["X-Swoosh-State-Hash"] == node.head("apollo")
     assert reply.headers["X-Swoosh-Index"] == str(reply.body["index"])
