@@ -20,7 +20,6 @@ from cluster.config.template import render_config_file
 from cluster.config.values import (
     Address,
     Misconfigured,
-    format_address,
     is_host_and_port,
     is_listen_address,
     parse_address,
@@ -40,7 +39,6 @@ __all__ = [
     "build_config",
     "create_system_clock",
     "enable_failpoint_from_environment",
-    "format_address",
     "is_host_and_port",
     "is_listen_address",
     "list_config_tables",

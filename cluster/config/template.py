@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 
-from cluster.config.values import Address, format_address
+from cluster.common.addresses import format_address
+from cluster.config.values import Address
 
 NODE_CONFIG_HEADER = """\
 # One node of a SWOOSH cluster. docs/reference/configuration.md has all keys with their defaults. A variable overrides a

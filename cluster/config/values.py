@@ -60,9 +60,3 @@ def is_host_name(text: str) -> bool:
 def is_listen_address(text: str) -> bool:
     """Return whether the text is ``host:port``, or ``:port`` for every interface."""
     return is_host_and_port(text) or (text.startswith(":") and is_host_and_port(f"*{text}"))
-
-
-def format_address(address: Address) -> str:
-    """Format an address as ``host:port``, with an IPv6 host in brackets."""
-    host, port = address
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

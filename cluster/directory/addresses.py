@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.config import Address, format_address, parse_address
+from cluster.common.addresses import format_address
+from cluster.config import Address, parse_address
 from cluster.directory.platforms.platform import NodeLocation
 from cluster.directory.summary import NodeRow
 

@@ -14,7 +14,8 @@ from typing import NamedTuple
 
 from cryptography import x509
 
-from cluster.config import Misconfigured, NodeConfig, format_address
+from cluster.common.addresses import format_address
+from cluster.config import Misconfigured, NodeConfig
 from cluster.config.reader import read_toml
 from cluster.directory.config_text import iter_toml_strings
 from cluster.directory.files import BACKUP_FOLDER, CONFIG_FILE_NAME, CONFIG_FOLDER, HELPER_FOLDER, SHARED_CONFIG_FILE

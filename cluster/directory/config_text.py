@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from cluster.config import Address, format_address
+from cluster.common.addresses import format_address
+from cluster.config import Address
 from cluster.config.editing import set_toml_keys
 from cluster.directory.addresses import derive_listen_address
 from cluster.directory.platforms.platform import NodeLocation

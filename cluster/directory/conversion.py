@@ -15,7 +15,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster import config
-from cluster.config import TLS_KEY_FILE_NAME, Misconfigured, NodeConfig, format_address
+from cluster.common.addresses import format_address
+from cluster.config import TLS_KEY_FILE_NAME, Misconfigured, NodeConfig
 from cluster.config.editing import set_toml_keys
 from cluster.config.template import NODE_CONFIG_HEADER, SHARED_CONFIG_HEADER
 from cluster.directory.addresses import build_node_row, parse_node_row

@@ -13,7 +13,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from cluster import config
-from cluster.config import Address, Misconfigured, format_address
+from cluster.common.addresses import format_address
+from cluster.config import Address, Misconfigured
 from cluster.config.editing import set_toml_keys
 from cluster.config.file import ConfigFile
 from cluster.config.reader import read_config_file, read_toml

@@ -23,7 +23,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from msgspec.structs import replace
 
 from cluster import config
-from cluster.config import TLS_KEY_FILE_NAME, Misconfigured, NodeConfig, format_address
+from cluster.common.addresses import format_address
+from cluster.config import TLS_KEY_FILE_NAME, Misconfigured, NodeConfig
 from cluster.config.file import ConfigFile
 from cluster.config.reader import read_config_file
 from cluster.directory.addresses import build_node_row, parse_node_row

@@ -9,7 +9,8 @@ from dataclasses import dataclass
 
 from aiohttp import web
 
-from cluster.config import Address, NodeConfig, format_address
+from cluster.common.addresses import format_address
+from cluster.config import Address, NodeConfig
 from cluster.http.connections import build_connection_handler_factory
 from cluster.http.listener import HttpListener
 from cluster.http.request import LIMITS_APP_KEY

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from urllib.parse import urlsplit
 
+from cluster.common.addresses import format_address
 from cluster.local_cluster.files import get_listen_address_path
 from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.durable import replace_file_atomically
@@ -56,9 +57,7 @@ def choose_listen_address(home: RepositoryHome, wanted: str | None) -> IpAddress
 
 def build_listen_variables(endpoint: str, listen: IpAddress | None) -> dict[str, str]:
     """Return the environment variables that make the node with this endpoint listen for other machines."""
-    return (
-        {"SWOOSH_HTTP_LISTEN": _format_host_and_port(endpoint, listen), "SWOOSH_HTTP_READERS": "keys"} if listen else {}
-    )
+    return {"SWOOSH_HTTP_LISTEN": _move_to_address(endpoint, listen), "SWOOSH_HTTP_READERS": "keys"} if listen else {}
 
 
 def resolve_local_endpoint(endpoint: str, listen: IpAddress | None) -> str:
@@ -68,12 +67,11 @@ def resolve_local_endpoint(endpoint: str, listen: IpAddress | None) -> str:
     """
     if listen is not None and listen.is_unspecified:
         listen = ip_address("127.0.0.1" if listen.version == 4 else "::1")
-    return f"http://{_format_host_and_port(endpoint, listen)}" if listen else endpoint
+    return f"http://{_move_to_address(endpoint, listen)}" if listen else endpoint
 
 
-def _format_host_and_port(endpoint: str, address: IpAddress) -> str:
-    host = str(address) if address.version == 4 else f"[{address}]"
-    return f"{host}:{urlsplit(endpoint).port}"
+def _move_to_address(endpoint: str, address: IpAddress) -> str:
+    return format_address((str(address), urlsplit(endpoint).port or 0))
 
 
 def list_external_endpoints(home: RepositoryHome, endpoints: Sequence[str]) -> tuple[str, ...]:

@@ -36,6 +36,7 @@ from weakref import WeakSet
 import aiohttp
 from aiohttp.abc import AbstractStreamWriter
 
+from cluster.common.addresses import format_address
 from cluster.network.circuit_breaker import CircuitBreaker
 from cluster.network.idle_timeout import report_received_data
 from cluster.network.peer_routes import NEXT_ADDRESS_SECONDS, PeerRoute, PeerRouteResolver
@@ -214,7 +215,7 @@ class PeerHttpClient:
             yield f"https://{self._routes.name_route(PeerRoute(host, port, self._seen.get(peer)))}"
         except (aiohttp.ClientError, OSError) as error:
             raise UnreachableError(
-                f"{peer} at {_format_host_and_port(host, port)}: {_describe_connection_error(host, error)}"[:300]
+                f"{peer} at {format_address((host, port))}: {_describe_connection_error(host, error)}"[:300]
             ) from None
 
     async def close(self) -> None:
@@ -460,7 +461,7 @@ class OutboundClient:
         """
         host, _, port = address.rpartition(":")
         with suppress(ValueError):
-            return [_format_host_and_port(str(ip_address(host.strip("[]"))), int(port))]
+            return [format_address((str(ip_address(host.strip("[]"))), int(port)))]
         if (reason := self._rules.closed(None)) is not None:
             raise OutboundBlocked(reason)
         try:
@@ -470,7 +471,7 @@ class OutboundClient:
         except OSError as error:
             is_final = dns.is_name_denied(error)
             raise (HostNotFoundError if is_final else UnreachableError)(error.strerror or str(error)) from None
-        return [_format_host_and_port(each, int(port)) for each in [each for each in found if ":" not in each] or found]
+        return [format_address((each, int(port))) for each in [each for each in found if ":" not in each] or found]
 
     def raise_if_blocked(self, system: str, url: str, project: str | None = None) -> None:
         """Raise ``OutboundBlocked`` unless the outbound rules allow sending to ``system`` at ``url``."""
@@ -621,11 +622,7 @@ def extract_host_and_port(url: str) -> str:
         host, port = parts.hostname or "", parts.port or _DEFAULT_PORT_BY_SCHEME.get(parts.scheme, 0)
     except ValueError:
         return "no address"
-    return _format_host_and_port(host, port)
-
-
-def _format_host_and_port(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    return format_address((host, port))
 
 
 def _create_reset_on_close_socket(info: aiohttp.AddrInfoType) -> socket.socket:

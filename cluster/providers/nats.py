@@ -32,6 +32,7 @@ from nats.aio.client import Client, Srv
 from nats.aio.msg import Msg
 from nats.errors import Error, SecureConnWantedError
 
+from cluster.common.addresses import format_address
 from cluster.network.outbound import UnreachableError, extract_host_and_port
 from cluster.providers.broker import BrokerConnection, BrokerCredentials, BrokerMessageCallback
 from cluster.runtime.clock import SystemClock, wait_for_future_or_deadline
@@ -184,7 +185,7 @@ class _RestrictedNatsClient(Client):
     async def _connect_to_server(self, s: Srv) -> None:
         """Connect to the first of the server's addresses that responds. TLS still verifies the server's name."""
         *others, last = (
-            replace(s, uri=s.uri._replace(netloc=f"[{ip}]:{s.uri.port}" if ":" in ip else f"{ip}:{s.uri.port}"))
+            replace(s, uri=s.uri._replace(netloc=format_address((ip, s.uri.port))))
             for ip in await dns.resolve_host(s.uri.hostname or "", CONNECT_STEP_TIMEOUT_SECONDS)
         )
         for server in others:

@@ -22,6 +22,7 @@ import aiohttp
 import click
 from aiohttp import web
 
+from cluster.common.addresses import format_address
 from cluster.common.durations import SecondsRange
 from cluster.local_cluster import dev_record
 from cluster.runtime.backoff import ExponentialBackoff
@@ -493,8 +494,8 @@ def main(
     coordinator = CoordinatorEndpoint(whoosh or _find_dev_endpoint(), token)
     host, port = _parse_listen_address(listen, reachable=not advertise)
     listening = open_listening_socket(host, port)
-    seen_at = f"[{host}]" if ":" in host else host
-    base_url = advertise.rstrip("/") or f"http://{seen_at}:{listening.getsockname()[1]}"
+    seen_at = format_address((host, listening.getsockname()[1]))
+    base_url = advertise.rstrip("/") or f"http://{seen_at}"
     habits = AgentTimings(status_every=status_every, poll_every=poll_every, work=work)
     skills = [tuple(filter(None, each.split(","))) for each in capabilities] or [DEFAULT_CAPABILITIES]
 

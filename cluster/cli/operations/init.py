@@ -30,6 +30,7 @@ from cluster.cli.operations.directory_options import (
     parse_node_addresses,
     print_start_commands,
 )
+from cluster.common.addresses import format_address
 from cluster.config import NodeConfig
 from cluster.directory.addresses import LOOPBACK_HOSTS
 from cluster.directory.files import write_new_file
@@ -212,10 +213,7 @@ def _create_with_stores(directory: Path, plan: Plan, source: StateLoader | None,
     if plan.insecure:
         print_message("INSECURE: this cluster accepts unsigned proposals. Never for production.")
     taken = [
-        config.format_address(each)
-        for pair in plan.compute_node_addresses().values()
-        for each in pair
-        if is_port_in_use(each)
+        format_address(each) for pair in plan.compute_node_addresses().values() for each in pair if is_port_in_use(each)
     ]
     if taken:
         print_message(

@@ -11,7 +11,8 @@ from cluster.cli.operations.caller_access import (
     find_caller_access_problems,
 )
 from cluster.cli.operations.member_change_steps import MemberChangeCommand
-from cluster.config import Address, Misconfigured, format_address
+from cluster.common.addresses import format_address
+from cluster.config import Address, Misconfigured
 from cluster.directory.addresses import derive_http_address
 from cluster.directory.checks import check_directory, check_nodes
 from cluster.directory.machines import describe_config_mentions, describe_platform_mentions, find_vacated_machines

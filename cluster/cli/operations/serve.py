@@ -28,6 +28,7 @@ from cluster.cli.common.messages import print_message
 from cluster.cli.common.questions import confirm_or_abort
 from cluster.cli.operations import single_node
 from cluster.cli.operations.node_events import load_event_history, record_failed_starts_in
+from cluster.common.addresses import format_address
 from cluster.config import Misconfigured, NodeConfig
 from cluster.config.reader import guess_data_directory
 from cluster.events.event import Event, EventKind, Operation
@@ -338,7 +339,7 @@ async def run_node(
             ports.serve_members(build_peer_app(node, member_reports), listener, transport.create_incoming_protocol)
         )
         _log.info("policy", version=settings.policy.version, hash=settings.policy.hash)
-        _log.info("serving", http=config.format_address(settings.http), peer=config.format_address(settings.peer))
+        _log.info("serving", http=format_address(settings.http), peer=format_address(settings.peer))
         await stopped
         _log.info("stopping")
         await node.begin_shutdown()

@@ -14,7 +14,8 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from cluster.config.values import Address, Misconfigured, format_address
+from cluster.common.addresses import format_address
+from cluster.config.values import Address, Misconfigured
 from cluster.directory.platforms.bundles import Bundle, UnsealedFile, compute_short_digest
 from cluster.directory.platforms.platform import (
     GENERATED_FOLDER,

@@ -16,7 +16,8 @@ from typing import Annotated, Any, ClassVar
 import msgspec
 from msgspec.structs import replace
 
-from cluster.config.values import Address, Misconfigured, format_address, require_host
+from cluster.common.addresses import format_address
+from cluster.config.values import Address, Misconfigured, require_host
 from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url
 from cluster.directory.platforms.bundles import Bundle, bundle_file_set, compute_short_digest
 from cluster.directory.platforms.compose_keys import find_service_mistakes

@@ -14,8 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from cluster.common.addresses import format_address
 from cluster.config import Address, Misconfigured
-from cluster.config.values import format_address, is_host_and_port, parse_address
+from cluster.config.values import is_host_and_port, parse_address
 from cluster.directory.platforms.kubernetes_values import (
     CHOICES_BY_NAME,
     describe_choices,

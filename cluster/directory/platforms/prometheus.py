@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from cluster.config.values import Address, format_address
+from cluster.common.addresses import format_address
+from cluster.config.values import Address
 from cluster.directory.platforms.platform import ClusterDescription, find_deploy_path
 from cluster.directory.platforms.yaml_files import read_settings, render_yaml
 from cluster.runtime.paths import exists

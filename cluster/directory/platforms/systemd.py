@@ -19,9 +19,10 @@ import msgspec
 from msgspec.structs import replace
 from uv import find_uv_bin
 
+from cluster.common.addresses import format_address
 from cluster.common.unit_files import quote_command_word
 from cluster.config import packaged_chart
-from cluster.config.values import Address, Misconfigured, format_address, is_host_and_port, parse_address, require_host
+from cluster.config.values import Address, Misconfigured, is_host_and_port, parse_address, require_host
 from cluster.directory.platforms.balancer import PUBLIC_PORT, build_balancer_url, is_ip_address, render_balancer
 from cluster.directory.platforms.bundles import Bundle, bundle_file_set, compute_short_digest
 from cluster.directory.platforms.platform import (
