@@ -181,6 +181,7 @@ def test_a_cancelled_change_and_a_new_authority_leave_a_healthy_cluster(platform
     run_command("bootstrap", platform.path)
     begin_growing(platform, "node-4", "node-5")
     assert "To stop node-4, node-5" in run_command("member", "change", platform.path, "--cancel")
+    platform.wait_for(lambda: not any(json.loads(platform.get(name, "/health")[1])["member_change"] for name in THREE))
     old = (platform.path / "ca.crt").read_text()
     replace = ("certs", "replace-authority", platform.path, "--wait", 3)
     while (done := swoosh(*replace)).exit_code:
