@@ -184,6 +184,7 @@ class _RestrictedNatsClient(Client):
 
     async def _connect_to_server(self, s: Srv) -> None:
         """Connect to the first of the server's addresses that responds. TLS still verifies the server's name."""
+        assert s.uri.port is not None, "the library fills in the default port"
         *others, last = (
             replace(s, uri=s.uri._replace(netloc=format_address((ip, s.uri.port))))
             for ip in await dns.resolve_host(s.uri.hostname or "", CONNECT_STEP_TIMEOUT_SECONDS)
