@@ -134,6 +134,11 @@ def test_an_installation_gets_a_python_that_all_its_users_can_read(machine, tmp_
     assert machine.choose_for_installation(tmp_path / "opt").is_relative_to(tmp_path / "opt/lib/swoosh-python")
 
 
+def test_a_prefix_that_cannot_be_written_is_not_blamed_on_the_download(machine):
+    done = machine.run(".ci/with-python", "true", PREFIX=f"{machine.source}/.python-version/opt")
+    assert done.returncode == 1 and "Run this with sudo" in done.stderr and "download" not in done.stderr
+
+
 def test_an_unusable_environment_is_replaced(machine):
     machine.install_other("python3", (3, 13))
     downloaded = machine.install_once()

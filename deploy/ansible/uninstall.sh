@@ -24,4 +24,4 @@ done
 echo "Folders that inventory.yaml names under disks stay too."
 [ ! -e "/var/lib/$prefix-backup" ] || echo "The backups in $(realpath "/var/lib/$prefix-backup") stay."
 echo "/etc/$prefix stays, with the record of what was last applied. It has no secrets."
-echo "Packages that apply has installed stay: it uses python3.14-venv, haproxy, git and bubblewrap."
+echo "Packages that apply has installed stay: it uses haproxy, git and bubblewrap, and python3.14-venv with a distribution's Python."
