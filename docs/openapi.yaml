@@ -1353,7 +1353,7 @@ paths:
       tags: [whoosh]
       operationId: whooshCompleteTask
       summary: Complete a task, report a failure, or give the task back
-      description: "Proposes TASK_DONE, or TASK_RETURNED if `status` is `failed` or `released`; for a task of a council's plan, EXECUTION_TASK_COMPLETED or EXECUTION_TASK_RELEASED. A `result` that has more than 4,096 characters or a likely secret is kept as a hash, and `warnings` says so. The task keeps the address of the first artifact as its evidence, or the hash of the result if there is no artifact."
+      description: "Proposes TASK_DONE, or TASK_RETURNED if `status` is `failed` or `released`; for a task of a council's plan, EXECUTION_TASK_COMPLETED or EXECUTION_TASK_RELEASED. An `error` without a `status` is a failure, and an unknown `status` gets 400. A `result` that has more than 4,096 characters or a likely secret is kept as a hash, and `warnings` says so. The task keeps the address of the first artifact as its evidence, or the hash of the result if there is no artifact."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody

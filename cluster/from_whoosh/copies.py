@@ -21,7 +21,7 @@ from cluster.from_whoosh.event import MirroredEvent
 from cluster.from_whoosh.parts import WHOOSH_PARTS, WhooshPartName
 from cluster.http import responses
 from cluster.http.whoosh import briefs, councils, ingest, issues, results, teams
-from cluster.http.whoosh.results import ReportedTaskOutcome
+from cluster.http.whoosh.outcomes import ReportedTaskOutcome, parse_task_outcome
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX, WhooshSettings
 from swoosh import limits
@@ -111,10 +111,10 @@ def _build_task_claim_event(_: WhooshSettings, __: int, task: str, said: _BodyFi
     )
 
 
-def _build_completion_event(_: WhooshSettings, __: int, task: str, said: _BodyFields) -> MirroredEvent:
+def _build_completion_event(whoosh: WhooshSettings, _: int, task: str, said: _BodyFields) -> MirroredEvent:
     inputs = {"task": legacy.derive_task_name(task)}
     principal = WHOOSH_PRINCIPAL_PREFIX + _read_agent_id(said)
-    ending = results.parse_task_outcome(said)
+    ending = parse_task_outcome(said, whoosh.result_meanings)
     if ending is not ReportedTaskOutcome.COMPLETED:
         return MirroredEvent(
             "EXECUTION_TASK_RELEASED", inputs, principal, task=task, failed=ending is ReportedTaskOutcome.FAILED

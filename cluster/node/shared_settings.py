@@ -54,6 +54,7 @@ def collect_shared_settings(config: NodeConfig) -> dict[str, Any]:
         "whoosh.discover": sorted(set(whoosh.discover)),
         "whoosh.roles": list(whoosh.profiles.values()),  # a council's roles keep this order
         "whoosh.task_statuses": whoosh.status_meanings,
+        "whoosh.result_statuses": whoosh.result_meanings,
         "whoosh.bootstrap_peers": dict(whoosh.mesh),
         "issues.label": issues.label,
         "issues.authors": sorted(set(issues.authors)),

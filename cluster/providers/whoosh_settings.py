@@ -82,11 +82,18 @@ class WhooshConfigTable(ConfigSection, frozen=True):
     """Sealed file with a bearer token that may read from that WHOOSH."""
     task_statuses: Live[tuple[str, ...]] = ()
     """WHOOSH's own task statuses, as in `pending=open`; each means `open`, `claimed`, `completed` or `cancelled`."""
+    result_statuses: Live[tuple[str, ...]] = ()
+    """Further statuses of results, as in `shipped=completed`; each means `completed`, `failed` or `released`."""
 
     @property
     def status_meanings(self) -> dict[str, str]:
         """Map each of WHOOSH's own statuses of tasks to SWOOSH's."""
-        return {theirs: ours for theirs, _, ours in (each.lower().rpartition("=") for each in self.task_statuses)}
+        return _parse_meanings(self.task_statuses)
+
+    @property
+    def result_meanings(self) -> dict[str, str]:
+        """Map each further status of a result to SWOOSH's."""
+        return _parse_meanings(self.result_statuses)
 
     def faults(self) -> Iterator[str]:
         if self.legacy_url and not is_http_url(self.legacy_url):
@@ -94,6 +101,9 @@ class WhooshConfigTable(ConfigSection, frozen=True):
         for entry in self.task_statuses:
             if not re.fullmatch(r".*=(open|claimed|completed|cancelled)", entry):
                 yield f"whoosh.task_statuses: expected STATUS=open, claimed, completed or cancelled, got {entry[:80]!r}"
+        for entry in self.result_statuses:
+            if not re.fullmatch(r".+=(completed|failed|released)", entry):
+                yield f"whoosh.result_statuses: expected STATUS=completed, failed or released, got {entry[:80]!r}"
         for role in self.anonymous:
             if role not in bearer_tokens.WHOOSH_ROLES:
                 yield f"whoosh.anonymous: expected some of {', '.join(bearer_tokens.WHOOSH_ROLES)}, got {role[:80]!r}"
@@ -224,6 +234,10 @@ def _sanitize_address_component(text: str) -> str:
 
 def _is_host_and_port_only(text: str) -> bool:
     return "/" not in text and parse_base_url(f"http://{text}") == f"http://{text.lower()}"
+
+
+def _parse_meanings(entries: tuple[str, ...]) -> dict[str, str]:
+    return {theirs: ours for theirs, _, ours in (each.lower().rpartition("=") for each in entries)}
 
 
 def _is_web_origin(text: str) -> bool:

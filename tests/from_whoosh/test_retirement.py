@@ -254,6 +254,18 @@ async def test_each_route_that_only_whoosh_answers_is_counted(site, mode):
     assert len(await site.risks("route")) == 4
 
 
+@pytest.mark.slow
+async def test_an_unknown_status_of_a_result_is_named_before_the_switch(site):
+    site.switch("shadow")
+    site.configure(access=BearerAccessConfig(anonymous=frozenset({"agent"})), result_statuses=("shipped=completed",))
+    for status in ("completed", "shipped", "in_progress"):
+        report = {"agent_id": "ada", "status": status}
+        assert (await site.ask.post("/api/v1/tasks/a/complete", report, checked=False)).status == 200
+    [risk] = await site.risks("caller")
+    output = await site.run("rollout", "status")
+    assert 'got "in_progress"' in risk and risk in output and "whoosh.result_statuses" in output
+
+
 def test_thousands_of_paths_neither_fill_the_table_nor_displace_a_frequent_route():
     table = {"frequent": traffic.CallCount(2)}
     for number in range(3_000):

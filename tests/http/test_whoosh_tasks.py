@@ -4,9 +4,12 @@ import asyncio
 
 import pytest
 
+from cluster.http.whoosh.outcomes import parse_task_outcome
 from cluster.node.task_index import ANY_STATUS, TaskStatusIndex
+from cluster.providers.whoosh_settings import WhooshSettings
 from swoosh import limits
 from swoosh.hashing import digest
+from tests.helpers.core.charts import released_chart
 from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.whoosh_callers import COUNCIL, FLEET, SERVICE, WHOOSH, bearer, regions, working
 from tests.http.whoosh_tasks import REPOSITORY, TASK, claimed, ingest, node, shown, step, steps
@@ -133,10 +136,53 @@ async def test_another_object_is_another_result(ask, claimed):
 async def test_a_reported_error_never_passes_silently(ask, claimed):
     assert (await step(ask, "complete", status="completed", success=False)).body["status"] == "open"
     await step(ask, "claim")
-    assert (await step(ask, "complete", error="boom")).body["warnings"][0].startswith("error:")
+    reply = await step(ask, "complete", status="done", error="boom")
+    assert (reply.body["status"], reply.body["warnings"][0][:6]) == ("completed", "error:")
 
 
-async def test_an_unknown_status_completes_with_a_warning(ask, claimed):
+@pytest.mark.parametrize(
+    "report",
+    [
+        {"error": "boom"},
+        {"error": "boom", "result": "half of it"},
+        {"status": "aborted", "message": "boom"},
+        {"status": "Timed-Out", "message": "boom"},
+        {"status": "splendid", "success": False, "message": "boom"},
+        {"success": 0, "message": "boom"},
+    ],
+)
+async def test_an_error_or_a_word_for_failure_fails_the_attempt(node, ask, claimed, report):
+    assert (await step(ask, "complete", **report)).body["status"] == "open"
+    assert (await shown(ask))["reason"] == "boom"
+    assert regions(node, "atlas").tasks.entries["issue-1"].failures == 1
+
+
+@pytest.mark.parametrize("report", [{}, {"status": ""}, {"status": None, "error": ""}, {"success": True, "error": "a"}])
+async def test_a_result_needs_no_status(ask, claimed, report):
+    assert (await step(ask, "complete", result="42 maps", **report)).body["status"] == "completed"
+
+
+@pytest.mark.parametrize("status", ["in_progress", "splendid", False, True, 1, {"done": True}])
+async def test_an_unknown_status_is_refused_and_the_claim_stays(node, ask, claimed, status):
+    before = regions(node, "atlas").tasks
+    reply = await step(ask, "complete", status=status, result="42 maps")
+    assert reply.status == 400 and "whoosh.result_statuses" in reply.text
+    assert regions(node, "atlas").tasks == before
+
+
+@pytest.mark.parametrize(("word", "outcome"), [("Shipped", "COMPLETED"), ("broke", "FAILED"), ("aborted", "RELEASED")])
+def test_a_setting_maps_further_statuses(word, outcome):
+    settings = WhooshSettings(result_statuses=("SHIPPED=completed", "broke=failed", "aborted=released"))
+    assert not list(settings.faults())
+    assert parse_task_outcome({"status": word}, settings.result_meanings).name == outcome
+    assert list(WhooshSettings(result_statuses=(f"{word}=claimed",)).faults())
+
+
+async def test_until_the_activation_an_unknown_status_completes_as_in_the_last_release(request, serve, monkeypatch):
+    monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", released_chart(12))
+    ask = await serve(request.getfixturevalue("node"))
+    await ingest(ask)
+    await step(ask, "claim")
     reply = await step(ask, "complete", status="splendid")
     assert (reply.body["status"], reply.body["warnings"][0][:7]) == ("completed", "status:")
 

@@ -1,4 +1,4 @@
-"""Parses the body of `POST /api/v1/tasks/{id}/complete`, which says how an agent's work has ended and gives its result.
+"""Parses the result in the body of `POST /api/v1/tasks/{id}/complete`.
 
 Nothing here refuses a request. A warning names each value that cannot be stored as it was sent.
 """
@@ -8,11 +8,11 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from enum import Enum, auto
 from typing import Any, NamedTuple
 
 from cluster.common import lenient
 from cluster.common.received_text import sanitize_text
+from cluster.http.whoosh.outcomes import ReportedTaskOutcome
 from cluster.shhh.report import select_quarantining_findings
 from cluster.shhh.scanner import Scanner
 from swoosh import limits
@@ -30,25 +30,6 @@ _ESCAPE_PATTERN = re.compile(r"\\+(?:u001b\[[0-9;?]*[A-Za-z]|u[0-9a-f]{4}|[bfnrt
 """Matches an escaped character in JSON, or a terminal's control sequence."""
 
 
-class ReportedTaskOutcome(Enum):
-    """Lists the outcomes that an agent can report for its task."""
-
-    COMPLETED = auto()
-    FAILED = auto()
-    RELEASED = auto()
-
-
-_OUTCOME_BY_STATUS = {
-    **dict.fromkeys(
-        ("completed", "complete", "done", "finished", "success", "succeeded", "ok"), ReportedTaskOutcome.COMPLETED
-    ),
-    **dict.fromkeys(("failed", "failure", "error", "timeout"), ReportedTaskOutcome.FAILED),
-    **dict.fromkeys(
-        ("released", "returned", "abandoned", "cancelled", "canceled", "open"), ReportedTaskOutcome.RELEASED
-    ),
-}
-
-
 class ReportedTaskResult(NamedTuple):
     """Holds the result that an agent reports for a task.
 
@@ -62,19 +43,16 @@ class ReportedTaskResult(NamedTuple):
     warnings: tuple[str, ...]
 
 
-def parse_task_result(said: Mapping[str, Any], scanner: Scanner) -> ReportedTaskResult:
-    """Parse the task result that an agent reports in the request body ``said``.
+def parse_task_result(said: Mapping[str, Any], how: ReportedTaskOutcome, scanner: Scanner) -> ReportedTaskResult:
+    """Parse the task result that an agent reports in the request body ``said``, for work that has ended as ``how``.
 
     Replace a value that cannot be stored with its hash, and add a warning.
     """
-    how = parse_task_outcome(said)
     reference = choose_result_reference(said)
     warnings = []
-    if (status := _read_status_field(said)) and status not in _OUTCOME_BY_STATUS:
-        warnings.append(f"status: not known, so it counts as {how.name.lower()}; send completed, failed or released")
     if how is ReportedTaskOutcome.COMPLETED and said.get("error"):
         warnings.append('error: not kept, because the task counts as completed; for a failure, send "status": "failed"')
-    if unknown := _select_unknown_result_fields(said):
+    if how is ReportedTaskOutcome.COMPLETED and (unknown := _select_unknown_result_fields(said)):
         warnings.append("result: missing, so the unknown fields count as the result; send result or artifacts")
         said = {**said, "result": unknown}
     field, text = _find_first_text_field(
@@ -90,20 +68,6 @@ def parse_task_result(said: Mapping[str, Any], scanner: Scanner) -> ReportedTask
         warnings.append(f"artifacts: {_SECRET_FOUND_WARNING}")
         reference = _hash_result_text(reference)
     return ReportedTaskResult(how, text, reference, tuple(warnings))
-
-
-def parse_task_outcome(said: Mapping[str, Any]) -> ReportedTaskOutcome:
-    """Return how the agent's work has ended, according to the request body ``said``.
-
-    If the field ``status`` is missing or unknown, the work counts as completed. Work that would count as completed
-    counts as failed if the field ``success`` is false.
-    """
-    stated = _OUTCOME_BY_STATUS.get(_read_status_field(said), ReportedTaskOutcome.COMPLETED)
-    return (
-        ReportedTaskOutcome.FAILED
-        if stated is ReportedTaskOutcome.COMPLETED and lenient.is_field_false(said, "success")
-        else stated
-    )
 
 
 def choose_result_reference(said: Mapping[str, Any]) -> str:
@@ -133,17 +97,13 @@ def _select_unknown_result_fields(said: Mapping[str, Any]) -> dict[str, Any]:
 
     WHOOSH has not published this request's body, and its agents do not read warnings, so their work would be lost.
     """
-    if parse_task_outcome(said) is not ReportedTaskOutcome.COMPLETED or any(map(said.get, _RESULT + _ARTIFACT_FIELDS)):
+    if any(map(said.get, _RESULT + _ARTIFACT_FIELDS)):
         return {}
     return {
         name: value
         for name, value in sorted(said.items())
         if name not in _ENVELOPE_FIELDS and value and isinstance(value, str | dict | list)
     }
-
-
-def _read_status_field(said: Mapping[str, Any]) -> str:
-    return lenient.get_first_text_field(said, "status").lower()
 
 
 def _find_first_text_field(said: Mapping[str, Any], fields: tuple[str, ...]) -> tuple[str, str]:

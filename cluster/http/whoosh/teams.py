@@ -24,6 +24,7 @@ from cluster.http.whoosh.adapter import (
     TransitionIntent,
     WhooshRequest,
 )
+from cluster.http.whoosh.outcomes import ReportedTaskOutcome
 from cluster.node.node import Node
 from cluster.security.permissions import Permission
 from swoosh import limits
@@ -143,7 +144,7 @@ def _decide_team_submission(
             plan is None or (each.plan_hash, each.window_id) == generation
         ):
             return AlreadyDoneDecision(says, [(each.plan_hash, each.window_id), *earlier], asked)
-    result = results.parse_task_result(call.document | {"status": "completed"}, node.secret_check.scanner)
+    result = results.parse_task_result(call.document, ReportedTaskOutcome.COMPLETED, node.secret_check.scanner)
     kept = {**says, "status": "accepted", **adapter.build_warnings_field(result.warnings)}
     if any((each.submitter, each.artifacts) == same for each in list_waiting_submissions(execution)):
         return AlreadyDoneDecision(kept, earlier, asked)

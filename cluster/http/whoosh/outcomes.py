@@ -1,0 +1,76 @@
+"""Reads from the body of `POST /api/v1/tasks/{id}/complete` how an agent's work has ended. It never guesses success."""
+
+import json
+import re
+from collections.abc import Mapping
+from enum import Enum, auto
+from typing import Any
+
+from cluster.common import lenient
+from swoosh.errors import Malformed
+
+
+class ReportedTaskOutcome(Enum):
+    """Lists the outcomes that an agent can report for its task."""
+
+    COMPLETED = auto()
+    FAILED = auto()
+    RELEASED = auto()
+
+
+_OUTCOME_BY_STATUS = {
+    **dict.fromkeys(
+        ("completed", "complete", "done", "finished", "success", "succeeded", "ok"), ReportedTaskOutcome.COMPLETED
+    ),
+    **dict.fromkeys(("failed", "failure", "error", "timeout"), ReportedTaskOutcome.FAILED),
+    **dict.fromkeys(
+        ("released", "returned", "abandoned", "cancelled", "canceled", "open"), ReportedTaskOutcome.RELEASED
+    ),
+}
+_FURTHER_FAILURE_STATUSES = ("fail", "errored", "aborted", "crashed", "killed", "timed_out", "timedout", "unsuccessful")
+
+
+def parse_task_outcome(said: Mapping[str, Any], meanings: Mapping[str, str]) -> ReportedTaskOutcome:
+    """Return how the work has ended, according to the request body ``said``.
+
+    ``meanings`` maps further statuses to `completed`, `failed` or `released`. Without a status, the work is completed
+    unless the body has an ``error``. Work for which ``success`` is false is never completed.
+
+    Raises:
+        Malformed: the status is unknown.
+    """
+    status = _read_status(said)
+    stated = _OUTCOME_BY_STATUS.get(meanings.get(status, status))
+    if stated is ReportedTaskOutcome.RELEASED:
+        return stated
+    if lenient.is_field_false(said, "success") or said.get("success") == 0:
+        return ReportedTaskOutcome.FAILED
+    if stated:
+        return stated
+    if re.sub("[ -]", "_", status) in _FURTHER_FAILURE_STATUSES:
+        return ReportedTaskOutcome.FAILED
+    if said.get("status") not in (None, ""):
+        shown = json.dumps(status or said["status"], ensure_ascii=False)[:60]
+        raise Malformed(
+            f"status: expected completed, failed or released, got {shown}; whoosh.result_statuses can add others"
+        )
+    has_failed = said.get("error") and said.get("success") is not True
+    return ReportedTaskOutcome.FAILED if has_failed else ReportedTaskOutcome.COMPLETED
+
+
+def guess_task_outcome(said: Mapping[str, Any]) -> tuple[ReportedTaskOutcome, list[str]]:
+    """Return the outcome that release 0.14.0 assumes, and its warning about an unknown status.
+
+    This serves only until statechart 13 is active, so that the nodes of both releases decide alike.
+    """
+    status = _read_status(said)
+    outcome = _OUTCOME_BY_STATUS.get(status, ReportedTaskOutcome.COMPLETED)
+    if outcome is ReportedTaskOutcome.COMPLETED and lenient.is_field_false(said, "success"):
+        outcome = ReportedTaskOutcome.FAILED
+    if not status or status in _OUTCOME_BY_STATUS:
+        return outcome, []
+    return outcome, [f"status: not known, so it counts as {outcome.name.lower()}; send completed, failed or released"]
+
+
+def _read_status(said: Mapping[str, Any]) -> str:
+    return lenient.get_first_text_field(said, "status").lower()
