@@ -1,8 +1,8 @@
 """Derives what a task is doing or waiting for, as one typed value.
 
 The log keeps a task as flat fields, some of which outlive the state in which they were set. This module collects the
-details that a person should see, and swoosh/status/task_waits.py decides who must act. Views match on the resulting status:
-task_wording.py puts it into words, and views/needs.py says what a person must do about it.
+details that a person should see, and swoosh/status/task_waits.py decides who must act. Views match on the resulting
+status: task_wording.py puts it into words, and views/needs.py says what a person must do about it.
 """
 
 from __future__ import annotations

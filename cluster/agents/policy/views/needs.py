@@ -1,8 +1,8 @@
 """Builds the single list of needs, the things that wait for a person, with the most urgent first.
 
 The page, the report, the live summary, `swoosh tasks`, `swoosh review` and the notifications show this list, and treat
-all kinds of needs alike. swoosh/status/task_waits.py decides which tasks need a person. To add a kind, write a function in
-``_PROJECT_NEED_FINDERS``; or, for a wait of a task, a ``NeedKind`` in ``_TASK_NEEDS_BY_URGENCY`` and its case in
+all kinds of needs alike. swoosh/status/task_waits.py decides which tasks need a person. To add a kind, write a function
+in ``_PROJECT_NEED_FINDERS``; or, for a wait of a task, a ``NeedKind`` in ``_TASK_NEEDS_BY_URGENCY`` and its case in
 ``_classify_task_need``. A problem that a driver raises needs only its row in swoosh/status/problem_codes.py.
 
 Each need has a ``key`` that identifies its event. The key is derived from the board, so it is the same at each read and
