@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import io
 import json
 import os
@@ -40,7 +41,7 @@ def override_variables(file: Path, variables: Mapping[str, str]) -> None:
     """Give those ``variables`` that the file sets their new values, since some programs prefer it to the environment.
 
     Add none, because other programs refuse names that they do not know. If the file is a link, replace the link, and
-    leave its target alone.
+    leave its target alone. A changed file is written as UTF-8.
     """
     statements = list(_read_statements(file))
     texts = [
@@ -53,7 +54,9 @@ def override_variables(file: Path, variables: Mapping[str, str]) -> None:
 
 
 def _read_statements(file: Path) -> Iterator[_Statement]:
-    text = os.fsdecode(read_file_start(file)).removeprefix(_BYTE_ORDER_MARK)
+    content = read_file_start(file)
+    is_utf_16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # as Windows PowerShell writes it
+    text = content.decode("utf-16", "replace") if is_utf_16 else os.fsdecode(content).removeprefix(_BYTE_ORDER_MARK)
     for each in parse_stream(io.StringIO(text, newline="")):
         yield _Statement(each.original.string, _ASSIGNMENT_PATTERN.fullmatch(each.original.string), each.value)
 

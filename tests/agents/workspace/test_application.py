@@ -12,7 +12,7 @@ from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.interfaces import SetupFailed
 from cluster.agents.local.cleaning.repository import list_repository_cleanup_items
 from cluster.agents.local.databases import confirm_shared_databases
-from cluster.agents.workspace import teardown
+from cluster.agents.workspace import env_files, teardown
 from cluster.agents.workspace.agent_runs import AgentRunLock
 from cluster.agents.workspace.settings import WorkspaceOptions
 from cluster.runtime.clock import SystemClock
@@ -50,6 +50,15 @@ async def test_variables_win_over_a_copied_file_and_the_users_own_stays(user, mo
     expected = b"export DB_NAME=%b\r\n%bURL='x:%b&y'\r\nDB_NAME=%b" % (name, rest, port, name)
     assert (workspace.folder / ".env").read_bytes() == expected
     assert (user.top / ".env").read_bytes() == original and not workspace.application.shared_databases
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be"])
+def test_a_file_in_utf_16_is_read_and_changed_as_any_other(tmp_path, encoding):
+    file = tmp_path / ".env"
+    file.write_bytes("\ufeffDB_NAME=shop\r\nOWNER=Zoë\r\n".encode(encoding))
+    assert env_files.read_env_file(file) == {"DB_NAME": "shop", "OWNER": "Zoë"}
+    env_files.override_variables(file, {"DB_NAME": "own"})
+    assert file.read_bytes() == "DB_NAME=own\r\nOWNER=Zoë\r\n".encode()
 
 
 async def test_after_a_crash_the_teardown_runs_as_recorded_and_sees_no_file(user, monkeypatch):
