@@ -72,10 +72,15 @@ def escape_as_one_line(text: str) -> str:
     return sanitize_forge_markdown(to_one_line(text))
 
 
+def undo_escapes(text: str) -> str:
+    """Return a text that this module has made safe as it was written, so that it can be shown or made safe anew."""
+    return text.replace(ZERO_WIDTH_SPACE, "")
+
+
 def _redact(text: str) -> str:
     from cluster.agents.policy.scrubbing import SecretScrubber
 
-    return SecretScrubber().redact_secrets(text.replace(ZERO_WIDTH_SPACE, ""))
+    return SecretScrubber().redact_secrets(undo_escapes(text))
 
 
 def _disable(text: str, triggers: re.Pattern[str]) -> str:

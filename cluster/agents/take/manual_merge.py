@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.agents.git.branches import SharedBranches
+from cluster.agents.policy.inert_text import undo_escapes
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.common.text import to_one_line
 from cluster.git.command import AGENT_EMAIL_SUFFIX, run_git_in_folder
@@ -58,5 +59,7 @@ async def list_commits_by_people(folder: Path, base: str, tip: str) -> dict[str,
     output = await run_git_in_folder(folder, "log", "--format=%H %ce %s", f"{base}..{tip}")
     commits = (line.split(" ", 2) for line in output.split("\n") if line)
     return {
-        commit: to_one_line(subject) for commit, email, subject in commits if not email.endswith(AGENT_EMAIL_SUFFIX)
+        commit: to_one_line(undo_escapes(subject))
+        for commit, email, subject in commits
+        if not email.endswith(AGENT_EMAIL_SUFFIX)
     }

@@ -4,6 +4,8 @@ import pytest
 
 from cluster.agents.policy.commits.change_trailer import SubmissionReference, parse_change_trailers
 from cluster.agents.policy.commits.user_messages import build_candidate_commit_messages
+from cluster.agents.policy.inert_text import undo_escapes
+from cluster.agents.policy.submissions.gate_rules import build_gate_commit_message
 from cluster.agents.take.policy.selection import MergeCandidate, has_tree_passed_check, select_merges_to_take
 from swoosh.state import BoardTask, Check, MergeQueue, TaskRules
 
@@ -68,6 +70,15 @@ def test_the_subject(submitted, conventional, subject):
         NAME, BoardTask("Fix the parser"), submitted, "", conventional=conventional
     )
     assert messages[0].splitlines()[0] == subject
+
+
+@pytest.mark.parametrize("title", ["Fix #12, the crash at start", "Upgrade @types/node to 26"])
+def test_a_subject_that_the_gate_has_escaped_is_not_escaped_again(title):
+    submitted = build_gate_commit_message(title, NAME.task)
+    messages = build_candidate_commit_messages(NAME, BoardTask(title), submitted, "", conventional=False)
+    assert messages[0].splitlines()[0] == submitted.splitlines()[0]
+    assert undo_escapes(messages[0]).splitlines()[0] == title
+    assert not [each for each in messages if "\N{REPLACEMENT CHARACTER}" in each]
 
 
 @pytest.mark.parametrize(

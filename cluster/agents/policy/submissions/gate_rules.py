@@ -23,7 +23,7 @@ from cluster.agents.policy.ecosystems.files import (
     TEST_FILE_PATTERNS,
 )
 from cluster.agents.policy.ecosystems.settings import extract_sections, mixes_test_and_other_settings
-from cluster.agents.policy.inert_text import sanitize_for_forge
+from cluster.agents.policy.inert_text import sanitize_for_forge, undo_escapes
 from cluster.agents.policy.paths import build_exact_path_pattern, matches_path_patterns
 from cluster.agents.policy.submissions.secret_requirements import SecretApprovalRequirement
 from cluster.common.text import format_name_list, get_secret_scanner, sanitize_text, to_one_line, to_short_line
@@ -409,9 +409,10 @@ def is_acceptable_commit_message(message: str, task: str) -> bool:
 def build_gate_commit_message(title: str, task: str, body: str = "") -> str:
     """Build the message of the commit that the submission gate makes from an agent's work.
 
-    ``title`` becomes a one-line subject that cannot be mistaken for a trailer.
+    ``title`` becomes a one-line subject that cannot be mistaken for a trailer. It may be the subject of an earlier
+    commit of SWOOSH's.
     """
-    subject = sanitize_for_forge(sanitize_text(to_one_line(title)))
+    subject = sanitize_for_forge(sanitize_text(to_one_line(undo_escapes(title))))
     if not subject or _SWOOSH_TRAILER_PATTERN.match(subject):
         subject = f"Task {task} {subject}".strip()
     return append_task_trailer(f"{subject}\n\n{body}", task)
