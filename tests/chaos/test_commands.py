@@ -35,7 +35,7 @@ async def kill(record, commands, to=FaultTarget.LEADER):
     cluster = ObservedCluster("atlas", URLS)
     cluster.wait_until_ready, cluster.wait_until_nodes_respond = AsyncMock(return_value=next(iter(URLS))), AsyncMock()
     cluster.fetch_all_status_reports = AsyncMock(
-        return_value=ClusterHealthSurvey({name: {"node": name} for name in URLS}, {})
+        return_value=ClusterHealthSurvey({name: {"node": name, "started_ms": 1} for name in URLS}, {})
     )
     faults = CommandFaultInjector(cluster, {FaultKind.KILL: commands}, record, 0)
     await faults.run_step_once(FaultStep(do=FaultKind.KILL, to=to, hold=0))

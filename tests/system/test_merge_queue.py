@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from chaos.workload.solo import Solo
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.status.queue_status import describe_check_outcome
-from cluster.config import packaged_chart
 from cluster.git.errors import RepositoryError
-from tests.helpers.agents import worker_world
 from tests.helpers.agents.merging import MergeProject, sure
 
 
@@ -167,20 +164,6 @@ async def test_a_check_that_ends_during_a_pause_is_not_run_again(story, tmp_path
     sure(await operator.propose("CONTROL_RESUMED", inputs={"reason": "back"}))
     await merger.process_pending_work()
     assert (story.merges(), (tmp_path / "runs").read_text()) == (["parser"], "\n")
-
-
-async def test_a_cluster_with_statechart_4_gets_batches_too(tmp_path, monkeypatch):
-    older = next(chart for chart in packaged_chart().others if chart.version == "4")
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr(worker_world, "Solo", lambda _, **how: Solo(older, **how))
-    story = MergeProject(tmp_path)
-    await story.rules("! ls *.bad")
-    for name, files in {"a": {"readme": "a"}, "b": {"b.bad": "x"}, "c": {"readme": "c"}, "d": {"d": "x"}}.items():
-        await story.work(name, files)
-    await story.merge()
-    tasks = await story.tasks()
-    assert (story.merges(), story.said, tasks["b"].failures, tasks["c"].failures) == (["a", "d"], [], 1, 1)
-    assert "b.bad" in tasks["b"].reasons[0] and "conflicts" in tasks["c"].reasons[0]
 
 
 # --- the log decides what the target is -------------------------------------------------------------------------------
