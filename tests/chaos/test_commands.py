@@ -78,7 +78,7 @@ async def test_a_silent_node_shows_an_effect_only_if_the_fault_explains_it(recor
 async def test_an_interrupted_fault_is_undone_and_not_called_ineffective(record, tmp_path):
     cluster = ObservedCluster("atlas", URLS)
     cluster.wait_until_ready, cluster.wait_until_nodes_respond = AsyncMock(return_value="b"), AsyncMock()
-    cluster.fetch_all_status_reports = AsyncMock(return_value=ClusterHealthSurvey({"b": {"node": "b"}}, {}))
+    cluster.fetch_all_status_reports = AsyncMock(return_value=ClusterHealthSurvey({"b": {"started_ms": 1}}, {}))
     faults = CommandFaultInjector(cluster, {FaultKind.PAUSE: FaultCommands("true", "touch undone")}, record, 0)
     faults.teller = Mock(print_progress=lambda _: step.cancel())
     step = asyncio.create_task(faults.run_step_once(FaultStep(do=FaultKind.PAUSE, to=FaultTarget.LEADER, hold=300)))

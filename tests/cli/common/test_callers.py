@@ -121,7 +121,8 @@ async def test_a_typed_endpoint_gets_nothing_of_the_repository_s_cluster(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", ["state", "log", "health", "quarantine show", "chart --live --format dot"])
-async def test_an_unknown_project_is_named(operator: Operator, command: str) -> None:
+async def test_an_unknown_project_is_named(operator: Operator, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(operator.node.raft, "list_peer_statuses", list)  # it could not relay to its made-up peers
     operator.node.grant_license("default")
     done = await operator.run(*command.split(), "--project", "nope")
     assert done.exit_code == 1 and "no project" in done.stderr and "nope" in done.stderr
