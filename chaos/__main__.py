@@ -3,8 +3,6 @@
 Results are printed and added to out/. Exit code 0: every guarantee held. 1: one was broken. 3: the run proves nothing.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import gc

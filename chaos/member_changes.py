@@ -5,8 +5,6 @@ HAProxy meanwhile, and the history checker checks their responses. The pause of 
 acknowledged write, from the start of `swoosh member change` until the removed nodes have stopped.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Mapping

@@ -1,7 +1,5 @@
 """Formats the measurements of long runs, and saves them in ``out/``, which git ignores."""
 
-from __future__ import annotations
-
 import datetime
 from collections.abc import Sequence
 from pathlib import Path

@@ -7,8 +7,6 @@ told SWOOSH how. All have to be merged without a person's help, and the result h
 The repository is only read. The agents work in a scratch clone that does not have the later history.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

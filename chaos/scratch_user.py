@@ -4,8 +4,6 @@ They get an empty home, and only those variables that find programs and install 
 clusters, keys and logins, nor settings of git or SWOOSH, nor a running `swoosh dev`.
 """
 
-from __future__ import annotations
-
 import atexit
 import json
 import os

@@ -6,8 +6,6 @@ never pruned and survives a restore, and nodes of every release store the field.
 serve as a certificate, because the WAL lacks it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Iterable, Mapping
 from functools import partial

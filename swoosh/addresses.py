@@ -11,8 +11,6 @@ and, under either, for ``bubble://dr/<64 hex>``. ``#`` begins a fragment in gene
 taken apart here. What SWOOSH writes itself is in the first form.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ A revocation changes only ``@cluster``, so a task keeps its verdicts and its sta
 merges or pushes, ask here which of them still count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

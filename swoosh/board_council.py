@@ -5,8 +5,6 @@ base their decisions on a ``BoardCouncil``, and nodes send it to clients with th
 views come to the same conclusions as the guards.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from enum import Enum, StrEnum, auto

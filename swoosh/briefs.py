@@ -4,8 +4,6 @@ A brief is a goal on the board. Its plan adds tasks, and one further task that w
 result. An unmet criterion or a new revision opens the goal again. regions/board/briefs.py has these steps.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 

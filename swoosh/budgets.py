@@ -4,8 +4,6 @@ Tokens are those of input and output together, cached ones included. A day is on
 not report stays unknown, and counts against no budget.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from msgspec import UnsetType

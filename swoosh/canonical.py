@@ -9,8 +9,6 @@ This module must never normalise. ``parse`` refuses input outside the domain, be
 that the caller sent, and two readers that normalise differently would verify different bytes.
 """
 
-from __future__ import annotations
-
 import json
 import unicodedata
 from collections.abc import Callable, Mapping

@@ -10,8 +10,6 @@ change a rule, retire a copy of it with ``@retired("guard", until=12)``. The rul
 chart selects the function.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple, TypeVar
 

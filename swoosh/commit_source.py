@@ -1,7 +1,5 @@
 """Writes and parses the source of a project's content that names a commit of a git repository."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from swoosh.hashing import is_commit

@@ -1,7 +1,5 @@
 """Derives the ``BoardCouncil`` of a project from its state, the registry and the time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from swoosh import limits, retry_hints, windows

@@ -4,8 +4,6 @@ An operator's verdict decides a task alone. Otherwise the members decide, except
 have no seat and no verdict.
 """
 
-from __future__ import annotations
-
 from swoosh import quorum
 from swoosh.catalog import SharedRegistry
 from swoosh.settings import REVIEW_OPTIONAL

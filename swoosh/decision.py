@@ -3,8 +3,6 @@
 Every replica holds identical bytes, so any node can serve the record, and any leader can deliver it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Any

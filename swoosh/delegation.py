@@ -7,8 +7,6 @@ chain gets more than the one before it may grant. An invitation lists the roles 
 no transition accepts. So the admin's certificate covers those roles, but the invitation cannot use them itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Protocol
 

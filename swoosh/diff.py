@@ -4,8 +4,6 @@ They show people what a transition would do, and no decision depends on them. Th
 regions and their fields, so the same two states always give the same list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 from typing import Any

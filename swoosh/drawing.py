@@ -13,8 +13,6 @@ rules keep it readable:
 This module only produces text; cluster/ runs Graphviz.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import pairwise
 from typing import Any, NamedTuple

@@ -3,8 +3,6 @@
 That name is common, so somebody else's module may come first on Python's path. Only code outside it can say so.
 """
 
-from __future__ import annotations
-
 from importlib import import_module
 from importlib.machinery import PathFinder
 from importlib.util import find_spec

@@ -10,8 +10,6 @@ An exception means a bug, a corrupt store or malformed bytes. A *refused* propos
     └── Corrupt              a stored record, entry or snapshot does not verify
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from swoosh.outcome import Code

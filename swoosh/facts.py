@@ -9,8 +9,6 @@ the tree are removed. All nodes therefore remove the same facts at the same entr
 leaf. The fact about the cluster's license always matters, because a denial holds until the authority says otherwise.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 from typing import Annotated, Any, NamedTuple

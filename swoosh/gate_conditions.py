@@ -3,8 +3,6 @@
 A condition only opens the gate. The step's roles and guards still apply. Its docstring is its line in the reference.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec import UNSET, UnsetType

@@ -7,8 +7,6 @@ changes later (members, identities, settings) is kept in ``@cluster``.
 This module uses no clock and no randomness: the caller passes the nonce and the time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Literal
 

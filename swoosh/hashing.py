@@ -5,8 +5,6 @@ hash. Hashes are written as ``sha256-<64 hex>``. The two-level state hash uses t
 bytes that a reader concatenates (see docs/reference/hashes.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import cache, lru_cache
 from hashlib import sha256

@@ -4,8 +4,6 @@ A transition grants a long lease. Its holder then sends heartbeats, which are fa
 LEASES_EXPIRED when they stop. So ``until_ms`` alone says who is present, also to a reader that knows no heartbeats.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec.structs import replace

@@ -5,8 +5,6 @@ guide's ``physical-logical-node``, whose third part is ignored because it does n
 format is written. Values are compared as numbers, never as text: ``10-0-…`` is after ``5-0-…``.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import NamedTuple

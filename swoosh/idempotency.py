@@ -7,8 +7,6 @@ applied. The ledger stores only accepted transitions. They count until a project
 their record is removed (retention.py). Both follow from the state, so all replicas decide alike.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from swoosh import canonical

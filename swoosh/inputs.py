@@ -5,8 +5,6 @@ in the state are bounded and can be keys of hashed objects. Guards check their m
 because replicas of different builds must agree.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from enum import StrEnum
 from typing import Annotated, Protocol

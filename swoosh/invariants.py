@@ -4,8 +4,6 @@ They catch bugs in guards. A transition that would break an invariant is refused
 An invariant about a single region is checked only when that region changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -6,8 +6,6 @@ calls for cites the fact as evidence. The step is stale once another event has b
 These facts have a limit of their own, so that a busy forge cannot crowd out the facts that guards need.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from swoosh import limits

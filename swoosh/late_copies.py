@@ -3,8 +3,6 @@
 Statecharts before version 12 record none of it, so their log entries keep their results.
 """
 
-from __future__ import annotations
-
 from msgspec import UNSET, UnsetType
 
 from swoosh import canonical, limits

@@ -4,8 +4,6 @@ Changing a limit that the reducer uses requires a new chart version, because rep
 Numbers that an operator may change at run time are settings (settings.py).
 """
 
-from __future__ import annotations
-
 # Signed JSON (RFC 8785 without floats).
 INTEGER_MAX = 2**53 - 1  # the largest integer
 INTEGER_DIGITS_MAX = 17  # characters in an integer, including its sign

@@ -8,8 +8,6 @@ Windows, claims and facts continue, and no time stamp goes back.
 The first chart lacks CLOCK_ACCEPTED. While it is active, the flag `bypass` is used instead.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from swoosh.chart import Chart

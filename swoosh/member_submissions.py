@@ -4,8 +4,6 @@ Such a result becomes a finished task, so that it is reviewed, rejected and show
 helper and WHOOSH's routes all use this module.
 """
 
-from __future__ import annotations
-
 from msgspec import UNSET
 from msgspec.structs import replace
 

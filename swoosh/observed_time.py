@@ -9,8 +9,6 @@ Time counts only as far as it has been observed. So nothing is lost if a leader 
 because the next leader finds the same gap.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ An outcome is a value. It contains everything that a response needs (Brief §5, 
 the HTTP layer and the SDK never compute a verdict again. HTTP statuses are defined elsewhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import StrEnum
 from typing import Any

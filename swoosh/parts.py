@@ -6,8 +6,6 @@ compute every hash: that of a region is in the response, and ``hash_collection_e
 are served.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

@@ -12,8 +12,6 @@ only be pinned by its exact text. A range therefore never accepts an unreleased 
 Pure functions: each text is a pin or is refused with a reason, and a pin can be checked against any version text.
 """
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable
 from typing import NamedTuple

@@ -5,8 +5,6 @@ unpadded base64url and a libp2p peer id (``12D3KooW…``, whose multihash wraps 
 and only clusters created with ``--insecure-signers`` accept it.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 from functools import lru_cache

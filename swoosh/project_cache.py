@@ -9,8 +9,6 @@ Projects leave only in ``trim`` and ``evict_unused``, and never while a proposal
 any outcome or hash.
 """
 
-from __future__ import annotations
-
 from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -4,8 +4,6 @@ The bytes that were sent are kept unchanged, so that their signature can be chec
 exists. Normalizing creates a second value.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Any, NamedTuple
 

@@ -5,8 +5,6 @@ Signatures are verified before the log, and the guards count the principals with
 verifies nor counts: it defines what a vote is and which bytes it covers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Annotated, Any, NamedTuple
 

@@ -4,8 +4,6 @@ A token consists of a public key, that key's signature on the cluster's id, and 
 Its holder can read what the key may read, but cannot sign a proposal. docs/reference/signatures.md has the format.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple, Protocol
 

@@ -4,8 +4,6 @@ A removed task keeps its place in ``Tasks.entries``. So its id stays taken, its 
 and every released client sees a finished task. regions/board/removal.py has the transition.
 """
 
-from __future__ import annotations
-
 import re
 
 from msgspec import UNSET

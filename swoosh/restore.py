@@ -7,8 +7,6 @@ the record names the state that it came from. Every node of the new cluster star
 This module evaluates no guards and uses no clock: the caller passes the time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

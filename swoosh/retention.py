@@ -5,8 +5,6 @@ Nothing is removed merely because time has passed. The leader proposes each remo
 since receipts need its certificates.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from swoosh.state import ClusterRegions, Erasure, Project, ProjectRegions, Regions, RemovedRecords, RetentionPolicy

@@ -5,8 +5,6 @@ retry delays longer in the middle of its period. These are only hints for caller
 decide what is valid (Brief §6).
 """
 
-from __future__ import annotations
-
 from swoosh import windows
 from swoosh.facts import StoredFact
 

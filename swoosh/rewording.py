@@ -3,8 +3,6 @@
 Those reasons are hashed or compared by callers, so the log and the JSON responses keep them as they were released.
 """
 
-from __future__ import annotations
-
 REJECT_ADVICE = "to have its work changed, use `swoosh task reject`"
 """Is the advice for somebody who tries to stop or edit a task that is in review."""
 _SHOWN_BY_RELEASED_PHRASE = {

@@ -4,8 +4,6 @@ The shape is derived from the types in state/ by this module's own rule. A libra
 releases, but this hash is part of the replicated state and must stay the same.
 """
 
-from __future__ import annotations
-
 import types
 import typing
 from collections.abc import Iterator

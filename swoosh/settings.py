@@ -5,8 +5,6 @@ lists all settings, and docs/reference/settings.md is generated from it. Limits 
 statechart instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 

@@ -5,8 +5,6 @@ with a ``pattern`` needs a ``description``, which completes "expected …". A va
 is repeated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from difflib import get_close_matches

@@ -6,8 +6,6 @@ Other libraries accept some of those, so all checks must use this module. The re
 checked once, before the log, and the entry carries the result.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 from collections.abc import Callable, Mapping

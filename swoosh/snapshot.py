@@ -5,8 +5,6 @@ A snapshot is a complete store, and the manifest describes it (Brief §7: full s
 snapshot is invalid.
 """
 
-from __future__ import annotations
-
 import msgspec
 from msgspec import field
 

@@ -9,8 +9,6 @@ A statement names no cluster, so it stays valid when a cluster is restored from 
 which no rule for secrets mistakes for a token.
 """
 
-from __future__ import annotations
-
 import base64
 import unicodedata
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ The record never holds content: artifacts are listed by hash and address. Every 
 Decision Records, the id is the hash of the record without the id.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

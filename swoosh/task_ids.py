@@ -1,7 +1,5 @@
 """Makes the id of a task from its title or short name. Checklists and issues get the same id for the same text."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 

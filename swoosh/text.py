@@ -5,8 +5,6 @@ an older code page is refused, because its letters depend on the machine that wr
 hand, so each error is a ValueError that names the line and says in plain words what to do.
 """
 
-from __future__ import annotations
-
 import codecs
 import json
 import tomllib

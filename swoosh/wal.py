@@ -6,8 +6,6 @@ The same entry, chart and state give the same bytes on every node. If a replay d
 byte, the node has diverged from the others.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from swoosh import canonical

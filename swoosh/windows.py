@@ -11,8 +11,6 @@ node and in every replay. A tidal schedule's amplitude is not used here, because
 told to wait.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple, Protocol
 
 from swoosh.facts import StoredFact

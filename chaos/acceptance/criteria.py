@@ -1,7 +1,5 @@
 """Judges the criteria and the invariants. It uses none of the reducer's own checks, so that it can find their bugs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

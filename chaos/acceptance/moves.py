@@ -1,7 +1,5 @@
 """Chooses random transitions of all regions. Most lead on, since otherwise no project would ever finish a cycle."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Sequence

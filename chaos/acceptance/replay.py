@@ -1,7 +1,5 @@
 """Replays the logs of stopped nodes in this process, and keeps the state before and after each transition."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs three real nodes under random transitions and faults, collects the evidence, and prints the verdicts."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -4,8 +4,6 @@ This file has the sizes, the limits and the tables; agents_measurements.py measu
 its limit. Tasks an hour depend on the machine, so they have none.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import statistics

@@ -4,8 +4,6 @@ Each raises ``ExpectationFailed`` if SWOOSH stops merging, or merges the wrong w
 mislead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import shlex

@@ -4,8 +4,6 @@ Merges are counted in git, and runs of the check and of agents by the commands t
 on what SWOOSH says about itself, and watching costs the node nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

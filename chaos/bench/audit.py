@@ -1,7 +1,5 @@
 """``make bench NAME=audit``: how long `swoosh audit` takes for a long history."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

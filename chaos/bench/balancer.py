@@ -1,7 +1,5 @@
 """Runs HAProxy for the benchmarks, with the configuration that the measured version ships, and its defaults."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Sequence

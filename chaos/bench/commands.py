@@ -4,8 +4,6 @@ Each version runs `swoosh up` in a repository of its own, where a script does 3 
 run in turn. The time includes every process that a command starts, but not the nodes of `swoosh up`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import compileall
 import os

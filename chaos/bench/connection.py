@@ -4,8 +4,6 @@ One request at a time on one connection, which stays open unless an answer says 
 known length or in chunks, which is what SWOOSH and Restate send, and nothing else.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator, Sequence

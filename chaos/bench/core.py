@@ -5,8 +5,6 @@ on a follower, in clusters of 1, 1,000 and 20,000 projects, and in plans of 10 a
 counted, and each number is the best of several rounds, since other programs on the machine can only make one slower.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterable
 from time import monotonic, process_time

@@ -4,8 +4,6 @@ The systems take short turns on each workload, so that all meet the same speed o
 ratio, and the result is their median.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

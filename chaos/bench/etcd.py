@@ -4,8 +4,6 @@ The nearest thing to a transition is a transaction that compares the revision of
 idempotency key is new, and writes state, idempotency key and log record. etcd verifies no signatures.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Sequence
 from http import HTTPStatus

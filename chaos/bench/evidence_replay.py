@@ -5,8 +5,6 @@
 It shows how much noise the findings make on the work of people. Give it a clone that you can throw away.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The callers of ``make bench NAME=floods``. Each sends the SDK's headers, but ignores `Retry-After`."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 import msgspec

@@ -9,8 +9,6 @@ Each flood gets a new cluster that has checked its first snapshots, or those che
 speed of a shared machine changes within seconds, so quiet periods and floods alternate, and the median round counts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import multiprocessing

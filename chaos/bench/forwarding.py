@@ -4,8 +4,6 @@ The agents' connections are spread evenly over the nodes, as a balancer of conne
 turns on the same cluster, and so does the last release on its own. Each turn gives one ratio.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path

@@ -3,8 +3,6 @@
 A library would take more processor time from the measured servers than connection.py does, and so lower their rate.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from enum import IntEnum

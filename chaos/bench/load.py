@@ -1,7 +1,5 @@
 """A closed-loop load and what it cost: each caller waits for its answer before it sends the next request."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

@@ -4,8 +4,6 @@ One real node gets projects of 100 finished tasks through its API. Half of them 
 idle. It has a retention period that has not ended for any. It is measured with a tenth of the projects, and with all.
 """
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Three SWOOSH nodes on this machine, for the benchmarks."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

@@ -7,8 +7,6 @@ While the host is slower than usual (live/host.py), the load shrinks with it. Ot
 the backlog would also distort the figures of the time after.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from array import array

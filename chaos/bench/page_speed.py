@@ -4,8 +4,6 @@ A large and a tiny project each have a real `swoosh up`, and Chromium visits the
 has drawn the frame that shows the text. The run fails if the median of a large case misses its goal.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

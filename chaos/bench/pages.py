@@ -4,8 +4,6 @@ The same load runs in turns without and with open pages, all of them on the lead
 nodes, which gives the processor time that one page costs.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager, closing, nullcontext

@@ -1,7 +1,5 @@
 """What a system offers to be measured: projects, and requests that advance or read them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Protocol

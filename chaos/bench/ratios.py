@@ -4,8 +4,6 @@ The loads take turns of a fraction of a second, so that both meet the same speed
 The result is the median of many ratios, which a compaction or another program in some of the turns does not move.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

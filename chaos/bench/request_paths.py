@@ -1,8 +1,6 @@
 """What a request costs on each path into a cluster: with the SDK's headers, through HAProxy, through a follower, with
 a read token, and on WHOOSH's routes. Each is compared with a baseline in alternating turns (ratios.py)."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager, closing

@@ -3,8 +3,6 @@
 The SDK itself would take a large share of the processor from the nodes, since all run on one machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

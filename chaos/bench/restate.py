@@ -4,8 +4,6 @@ Restate replicates what a service did, and the queue of its virtual object gives
 those that were fastest here: few partitions, and no compression between the servers.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -4,8 +4,6 @@ A project is a virtual object. A step has its signature, the head it names, its 
 state with its hash and a record are stored.
 """
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

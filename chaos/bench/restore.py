@@ -4,8 +4,6 @@ One node gets projects of tasks with random text, until its backup is large enou
 backup through one of them, by `swoosh restore` and `swoosh bootstrap`.
 """
 
-from __future__ import annotations
-
 import random
 import re
 import time

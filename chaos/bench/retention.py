@@ -9,8 +9,6 @@ Then removal stays on while a node takes snapshots: does the live data level off
 has ended. The size of files would say more about the time of the last compaction than about the data.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, closing

@@ -3,8 +3,6 @@
 The large and the small size alternate in turns (ratios.py).
 """
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import AsyncIterator

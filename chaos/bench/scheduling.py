@@ -4,8 +4,6 @@ The pools, the merger and the node are the real ones, on virtual time. So the fi
 The run fails if a mean time is more than ``EXCESS_MAX`` above its lower bound.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import statistics

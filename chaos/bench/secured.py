@@ -4,8 +4,6 @@ HAProxy speaks TLS to the secured nodes. Its own time is not counted, so the cal
 cluster, the open one and the last release's open one take short turns, and each turn gives one ratio.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path

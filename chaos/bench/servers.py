@@ -1,7 +1,5 @@
 """Servers of other makers, which the bench starts itself on free ports of this machine."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Collection

@@ -4,8 +4,6 @@ They run in a process of their own, so that the program that makes the load does
 shows a project's board, one its statechart, and three the cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import re

@@ -10,8 +10,6 @@ Then it sends five times the peak: does the rate hold? That needs the connection
 time, so this peak is found through all nodes, too. Peak and overload take turns, since the host's speed changes.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, closing

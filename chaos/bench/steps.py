@@ -1,7 +1,5 @@
 """The signed steps that callers repeat, for every system that takes proposals as SWOOSH does."""
 
-from __future__ import annotations
-
 import time
 import uuid
 from abc import ABC, abstractmethod

@@ -4,8 +4,6 @@ The systems take turns on the same machine, with the same callers. Ratios can be
 figures depend on the machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ Times are CPU seconds, with git. The start of Python and the reading of the boar
 would flatter the ratio.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

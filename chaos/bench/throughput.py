@@ -3,8 +3,6 @@
 The tables are printed in Markdown, for the manual. All figures are added as a line to ``out/bench.jsonl``.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import StrEnum

@@ -4,8 +4,6 @@ No workload runs on servers that another has used, because it would pay for what
 etcd can stay at half its speed after large transactions.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import ExitStack, asynccontextmanager, closing
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The requests of agents that use WHOOSH's task routes. They send a token, and the node signs their steps."""
 
-from __future__ import annotations
-
 import random
 from itertools import count
 from typing import Any

@@ -1,7 +1,5 @@
 """The workloads of ``make bench``: what each caller repeats, and how many callers there are."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace

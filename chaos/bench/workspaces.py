@@ -6,8 +6,6 @@ turns, so that a busy machine slows them alike. A repository that is named is cl
 A second part compares a prepared workspace of an npm project with one in which `npm ci` runs, from a full cache.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -5,8 +5,6 @@ so that nobody needs a model. On the way the leading node is killed, one agent i
 change the same line, and one fails the repository's check at first.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

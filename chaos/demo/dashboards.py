@@ -1,7 +1,5 @@
 """Implements ``make demo-dashboards``, which runs three busy nodes with Prometheus and Grafana until Ctrl-C."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import ExitStack, closing
 from itertools import count

@@ -3,8 +3,6 @@
 The sample's migrations are protected here, so that one task waits for a person's review.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Compares the signals of a drill with its row of the table, and with what its caller has seen."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 

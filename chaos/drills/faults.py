@@ -3,8 +3,6 @@
 Each fault lasts during its block, and yields the affected nodes. Then it carries out the remedy that the manual gives.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing

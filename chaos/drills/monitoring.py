@@ -1,7 +1,5 @@
 """Shortens the waits of our alerts, so that a drill takes a minute and not half an hour."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs one drill on three nodes. A caller, Prometheus and the health checks all reach them through our HAProxy."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator

@@ -4,8 +4,6 @@ Any other signal is false, and fails the drill. Alerts are named without `Swoosh
 The event `election` stands for an election with any cause. Slow parts and settings leave a cluster `healthy`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from chaos.drills import faults

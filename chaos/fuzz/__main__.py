@@ -5,8 +5,6 @@ coverage: an input that reaches a new line is damaged further, and is kept for t
 are damaged examples.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import importlib

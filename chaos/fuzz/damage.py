@@ -1,7 +1,5 @@
 """Damages valid input as disks, networks and people do: it flips bits, and cuts, repeats or replaces pieces."""
 
-from __future__ import annotations
-
 import random
 import re
 from collections.abc import Iterator, Sequence

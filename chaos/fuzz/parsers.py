@@ -3,8 +3,6 @@
 To add a parser, add a row to ``PARSERS``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import gzip

@@ -1,7 +1,5 @@
 """Makes a council's certificate with the electors' votes, from the council as a node serves it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

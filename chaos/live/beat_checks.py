@@ -5,8 +5,6 @@ arrived, the facts made of them, or the code that judged by them. Jitter, loss, 
 window, but nothing may open a closed one. Every record must show that its window guard ran, and which facts it used.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

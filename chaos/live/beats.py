@@ -6,8 +6,6 @@ a third of the beats the broker restarts, and after two thirds the leader is kil
 project's WAL records, including the guards' outcomes, with the beats as they were sent.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Starts Chromium for the tests, the benchmark and the screenshots of the page."""
 
-from __future__ import annotations
-
 import shutil
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ It gives each new connection to the next ready node. It reads no request, retrie
 alone, even those of a node that is no longer ready.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Mapping

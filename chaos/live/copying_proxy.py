@@ -1,7 +1,5 @@
 """Runs a simulated WHOOSH behind a real proxy that copies requests to SWOOSH, with the shipped configurations."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ A power cut is ext4's own shutdown ioctl without a flush: data that was not sync
 mounted again, while the machine keeps running. Only files in the run's own directory are changed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

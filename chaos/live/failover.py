@@ -8,8 +8,6 @@ HAProxy drops a request that is connecting to a node just when it marks that nod
 and repeated. Any other connection that closes without a response is a violation.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from itertools import pairwise

@@ -5,8 +5,6 @@ the fault; then its cause ends, and the time until all is well again is taken. N
 but the names of faults, endings and pages.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

@@ -6,8 +6,6 @@ and 503s. Afterwards the nodes must still agree on one state. `/watch` is left o
 the fuzzer waits for the end.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

@@ -4,8 +4,6 @@ Every proposal is signed, judged, stored, kept and cut with the node's own code,
 consensus, the network and most syncs are left out.
 """
 
-from __future__ import annotations
-
 import time
 from contextlib import closing
 from itertools import cycle, islice

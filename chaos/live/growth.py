@@ -5,8 +5,6 @@ nodes, in signed batches. On the way the run pauses and measures what operators 
 history stays on disk permanently. Memory, the time to start and the time of a transition must not grow with it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

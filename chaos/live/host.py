@@ -4,8 +4,6 @@ The host of a virtual machine takes its processors away at times, or lets other 
 Responses are slow then, whatever the nodes do. /proc/stat shows only the first, so a fixed piece of work is timed too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

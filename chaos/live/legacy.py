@@ -8,8 +8,6 @@ must be in the log afterwards.
 The responses are stored during the run; `list_unexpected_responses` and `count_applications` check them afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """Runs each supported load balancer with its shipped configuration, in which only the addresses are replaced."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Chooses random transitions for a project, from the state that a node has served."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple

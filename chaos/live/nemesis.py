@@ -4,8 +4,6 @@
 every fault, so an interrupted run leaves the machine unchanged.
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import shutil

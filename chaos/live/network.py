@@ -8,8 +8,6 @@ routes and queues. It needs root. `LinkProxies` works without root, with one loo
 Links are cut with routes and neighbour entries, since nftables and netem are missing on many machines.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Runs a load balancer, a broker and monitoring beside the nodes, with the configurations that SWOOSH ships."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus
 from pathlib import Path

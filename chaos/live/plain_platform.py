@@ -4,8 +4,6 @@ A node gets a read-only copy of only the files that `swoosh prepare` lists for i
 the cluster's one address.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import time

@@ -1,7 +1,5 @@
 """Finds the plans in chaos/plans by name."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cluster.chaos.plan import InvalidChaosPlan, Plan, read_chaos_plan

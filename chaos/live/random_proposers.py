@@ -7,8 +7,6 @@ is no longer HEAD. Every attempt is written to the history; nothing is checked h
 A missing response means "unknown": the caller retries with the same idempotency key, or leaves the outcome open.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

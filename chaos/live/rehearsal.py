@@ -7,8 +7,6 @@ WHOOSH loses a change on purpose. The rollout must halt, and stay halted when it
 restarted, until an admin signs a new plan. tests/system/test_shadow.py compares copies that a proxy makes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -4,8 +4,6 @@ Everything that it creates outside its directory (namespaces, mounts, processes)
 an error.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager

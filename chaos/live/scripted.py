@@ -4,8 +4,6 @@ This is for runs that test something else, such as an outside system or the time
 agents and electors, and their results are only names. Requests go to the current followers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 from typing import Any

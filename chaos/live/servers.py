@@ -3,8 +3,6 @@
 So the run can stop these outside systems, and can see what they have received.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """Measures how much disk space and memory a node uses."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

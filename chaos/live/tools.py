@@ -1,7 +1,5 @@
 """Finds the programs that a run needs on this machine, and unpacks earlier versions of SWOOSH."""
 
-from __future__ import annotations
-
 import compileall
 import shutil
 import subprocess

@@ -5,8 +5,6 @@ election moves work and connections between all nodes, so files and processor ti
 elections. tests/system/test_elections.py looks for what an election itself leaves behind.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from bisect import bisect

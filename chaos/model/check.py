@@ -4,8 +4,6 @@ It also checks that the protocol fails without each of its rules. It needs `spin
 that every result is as expected.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Keeps six callers of the SDK busy, each with its own project, and records every call with its retries as one."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterator, Sequence

@@ -3,8 +3,6 @@
 It works only within `run_isolated`. Callers, HAProxy and the name servers share the machine that is called `OUTSIDE`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, closing, contextmanager

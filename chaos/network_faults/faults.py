@@ -3,8 +3,6 @@
 No expectation is a tight time limit, so that they all hold on a busy machine too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -3,8 +3,6 @@
 That process also has its own mounts and process ids, so the kernel removes everything that it leaves behind.
 """
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import subprocess

@@ -1,7 +1,5 @@
 """Serves IPv4 addresses over DNS (RFC 1035), and fails on demand."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Mapping

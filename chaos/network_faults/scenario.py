@@ -3,8 +3,6 @@
 The verdict depends on the history and on failed calls. Times are shown beside their limits, and do not change it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 import time

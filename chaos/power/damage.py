@@ -1,7 +1,5 @@
 """Damages one file of a stopped node, as a failing disk or file system does."""
 
-from __future__ import annotations
-
 import os
 import random
 from enum import StrEnum

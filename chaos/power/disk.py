@@ -4,8 +4,6 @@ All writes before the last flush are on the disk. Of the later ones, any part of
 keeps them in its memory and writes them in an order of its own.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import subprocess

@@ -6,8 +6,6 @@ chaos.power.recorder IMAGE JOURNAL PLACE` serves the content of IMAGE at PLACE, 
 needs root.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -10,8 +10,6 @@ to start. After a refusal, the salvage must give a store that verifies, and must
 steps of the node's last two seconds may go unnoticed. Those states are counted by their kind.
 """
 
-from __future__ import annotations
-
 import asyncio
 import bisect
 import math

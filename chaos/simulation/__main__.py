@@ -18,8 +18,6 @@ agents and a forge call through a load balancer that retries. None of these flag
 Exit status 0: nothing was found; 1: a guarantee was violated; 3: too little happened in the runs to test anything.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

@@ -4,8 +4,6 @@ No agent or merger runs here; chaos/simulation/agents has those. These steps put
 into the state that nodes replicate, snapshot and restore under faults.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ The checks see more than a node does: every disk, every message that is sent, an
 violation ends the run. Its kind names the guarantee that was broken; shrinking a plan keeps the kind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ A client decides on the state that it last read, which may be stale. It may retr
 returns. A call is one entry of the history, however many attempts the SDK has made.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping

@@ -1,7 +1,5 @@
 """Answers questions about all nodes of a simulated cluster: which one leads, and whether they have recovered."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from chaos.simulation.node import NodeHost, NodeProcess

@@ -1,7 +1,5 @@
 """Defines ``Context``, which holds what all parts of one simulated run share."""
 
-from __future__ import annotations
-
 import ssl
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ The method `_do_crash` performs a step `do: crash`, and so on. A fault that is n
 Faults never damage more disks at once than the cluster guarantees to survive.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Simulates a machine: its disk, which survives a crash, and the process that currently runs on it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import deepcopy
 from pathlib import Path

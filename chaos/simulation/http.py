@@ -1,7 +1,5 @@
 """Simulates HTTP without sockets. The server's real code parses a request's bytes, and writes those of the response."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import socket

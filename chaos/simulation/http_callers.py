@@ -4,8 +4,6 @@ A random draw for each request decides whether it is lost, arrives twice, or los
 what a socket would report: that nothing was sent, or that no response came.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Mapping
 from contextvars import Context as Variables

@@ -4,8 +4,6 @@ With an ordinary stream of random numbers, removing one step from a plan would c
 has a key (the n-th message on a link, the n-th request of a client), so the rest of a smaller plan runs as before.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from hashlib import blake2b
 

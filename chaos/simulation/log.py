@@ -1,7 +1,5 @@
 """Keeps the last events of a run, and the digest of its trace, which is equal for two runs that went the same way."""
 
-from __future__ import annotations
-
 import hashlib
 import logging
 from collections import deque

@@ -6,8 +6,6 @@ objects that a node can reach, with its tasks and timers. It cannot see into Roc
 modules.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections import Counter

@@ -6,8 +6,6 @@ socket or file, or a schedule that random runs practically never reach. Such a m
 ordinary test that fails with the bug. A bug stays planted until its process ends, so that process does nothing else.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass

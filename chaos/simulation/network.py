@@ -6,8 +6,6 @@ lost. The nodes reconnect when packets pass in both directions. An open link los
 crosses from a closed link to the next one. The real transport guarantees the same to its node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 

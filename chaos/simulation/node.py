@@ -1,7 +1,5 @@
 """Simulates a node: a host, and the process that runs a whole node with its HTTP servers on that host's disk."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

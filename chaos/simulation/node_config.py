@@ -1,7 +1,5 @@
 """Builds the configuration of a node that has no files, sockets or certificates, for simulations and tests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path

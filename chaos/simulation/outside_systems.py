@@ -5,8 +5,6 @@ outage, and the authority can refuse the license. At the end of a run, the clust
 these systems have received.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from collections import Counter

@@ -1,7 +1,5 @@
 """Runs many plans in parallel processes. Each process has a fixed seed for hashing strings."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 from collections.abc import Callable, Iterable, Iterator

@@ -5,8 +5,6 @@ lines. A check then reports a lack of progress, which says nothing about the pla
 they happen.
 """
 
-from __future__ import annotations
-
 import inspect
 import traceback
 from collections.abc import Callable, Iterator

@@ -8,8 +8,6 @@ A plan is plain data. It can be saved as YAML, and made smaller by hand or by th
 run as long as the code makes the same random draws.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from pathlib import Path

@@ -3,8 +3,6 @@
 The plugin ends pytest with ``FOUND_STATUS`` only if an assertion in a test has failed, and nothing has crashed.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import TYPE_CHECKING

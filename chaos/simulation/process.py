@@ -5,8 +5,6 @@ its timers do not fire, its messages are not sent, and its writes raise `Process
 handler, between any two writes.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar

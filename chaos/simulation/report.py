@@ -1,7 +1,5 @@
 """Adds up the results of many runs, and formats them as one line."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

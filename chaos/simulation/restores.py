@@ -5,8 +5,6 @@ was applied up to the index that the restore names, including all idempotency ke
 entry of the earlier node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from chaos.simulation.context import Context

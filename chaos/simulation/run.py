@@ -6,8 +6,6 @@ erased data, and make all nodes equal. The run helps a node only as an operator 
 ended.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

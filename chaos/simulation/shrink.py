@@ -5,8 +5,6 @@ without HTTP faults, without clock skew, and with fewer seconds. Random draws ha
 draws of the other steps as they were.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import pairwise
 

@@ -3,8 +3,6 @@
 These checks hold for any mix of faults. tests/simulation/test_signals.py has the exact events of each single fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from chaos.simulation.node import NodeHost

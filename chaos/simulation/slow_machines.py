@@ -1,7 +1,5 @@
 """Makes the disks, links and processors of simulated machines slow, until `SlowMachines.end` is called."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from typing import Any

@@ -1,7 +1,5 @@
 """Checks that snapshots, erasures and catching up finish while the leader's disk is always busy."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Lists the variants of the simulation, each with its plans, its way to run them, and its planted bugs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ same seed gives the same schedule. Each reading of a node's clock advances the t
 Raft library has busy loops that would never end if time stood still.
 """
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 from collections.abc import Callable

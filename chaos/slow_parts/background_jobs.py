@@ -1,7 +1,5 @@
 """Measures how long a backup and an erasure take while callers write without a pause, on disks of several speeds."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

@@ -1,7 +1,5 @@
 """Describes how machines are slow, and slows down the disk and the processor of any program."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

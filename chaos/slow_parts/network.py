@@ -3,8 +3,6 @@
 It works only within `run_isolated`. The links of callers are never slowed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

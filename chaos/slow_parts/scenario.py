@@ -1,7 +1,5 @@
 """Runs each condition on a new cluster of each system, and judges SWOOSH's figures."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Runs three nodes of SWOOSH or of etcd with default settings on the slow network, and writes to them."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import itertools

@@ -4,8 +4,6 @@ They go on whatever happens. Steps on the board go into the history, so none may
 were served, because a run proves nothing about clients that had nothing to do, or were always refused.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

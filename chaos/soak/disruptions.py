@@ -3,8 +3,6 @@
 Each disruption happens once in a round, in random order.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

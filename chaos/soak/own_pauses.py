@@ -1,7 +1,5 @@
 """Keeps the soak's own process from pausing. Its callers pause with it, and the nodes would be blamed."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import time

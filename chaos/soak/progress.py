@@ -3,8 +3,6 @@
 If the output is not a terminal, that line is printed once a minute. A warning is printed at once, on its own line.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shutil

@@ -1,7 +1,5 @@
 """Renders the parts of a soak's report that a plan's report lacks: charts, background clients, and the log."""
 
-from __future__ import annotations
-
 import html
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

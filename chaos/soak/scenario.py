@@ -5,8 +5,6 @@ were served throughout, and there was as much traffic as any plan requires. A ca
 growth.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

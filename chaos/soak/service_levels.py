@@ -4,8 +4,6 @@ After a fault, the next step must be accepted soon. At other times, availability
 has the same service levels for a running cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from cluster.chaos.checker.history import Attempt

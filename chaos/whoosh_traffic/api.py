@@ -1,7 +1,5 @@
 """Implements an HTTP client for WHOOSH's routes. It retries as the manual says, and records every refusal."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """Simulates a forge that reports issues, and agents that poll for tasks, and claim and complete them."""
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import random

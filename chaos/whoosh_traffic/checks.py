@@ -1,7 +1,5 @@
 """Checks a run of issues and tasks. Each check yields the violations that it finds, as a rule and an example."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from http import HTTPStatus

@@ -3,8 +3,6 @@
 Like WHOOSH's agents, these know nothing of windows and reviews, and have no keys.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import subprocess

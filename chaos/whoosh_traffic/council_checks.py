@@ -1,7 +1,5 @@
 """Checks a run of councils. Each check yields the violations that it finds."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from http import HTTPStatus

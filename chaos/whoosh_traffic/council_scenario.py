@@ -3,8 +3,6 @@
 Agents and helper reach the nodes through HAProxy. The leader is killed just as an agent sends a result.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -1,7 +1,5 @@
 """Generates issues as people write them: titles repeat, some are long or not in English, and texts have markup."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ The forge sends its next burst when the agents have nearly caught up. So the fir
 number of open tasks, and their costs differ only by what the cluster has stored in between.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

@@ -1,7 +1,5 @@
 """Runs the cluster of both scenarios, three nodes behind a load balancer. It also kills leaders, and reads data."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

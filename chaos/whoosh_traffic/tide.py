@@ -4,8 +4,6 @@ The schedule and the window of each step are written down here as the manual sta
 statechart, and the guards' outcomes in a record must not be read: a wrong guard would then confirm itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import Enum
 from typing import NamedTuple

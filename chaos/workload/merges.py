@@ -3,8 +3,6 @@
 `git fast-import` writes the history. It is asked for each commit and tree, because the next receipt signs them.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable, Mapping
 from pathlib import Path

@@ -4,8 +4,6 @@ The admin has certified a helper, two agents and an operator. The helper merges,
 signatures to verify.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 from cluster.agents.receipts.format import (

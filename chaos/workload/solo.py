@@ -5,8 +5,6 @@ increasing time stamps. Scenarios, property tests, recorded logs and the benchma
 rules: only the Machine refuses proposals. Keys are made from names, so every run writes the same bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from copy import copy
 from functools import cache

@@ -5,8 +5,6 @@ to check that no state is a dead end. It prefers moves that need no operator, an
 read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from itertools import permutations
 from typing import Any, NamedTuple

@@ -3,8 +3,6 @@
 A program checks this once, before it changes anything. Drivers then send each step in one form only.
 """
 
-from __future__ import annotations
-
 from cluster.common.refusals import OLD_STATECHART_MESSAGE
 from cluster.common.versions import LAST_RELEASE_STATECHART
 from swoosh.client import Client, ClientError

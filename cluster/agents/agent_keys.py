@@ -1,7 +1,5 @@
 """Registers the key of each agent with the cluster, and gives a workspace that key and no other."""
 
-from __future__ import annotations
-
 import platform
 from functools import partial
 from pathlib import Path

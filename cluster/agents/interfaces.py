@@ -13,8 +13,6 @@ An attempt goes through these calls, for `swoosh agent` and MCP alike:
     await workspace.remove()
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto

@@ -1,7 +1,5 @@
 """Renews the lease of a runner or a pool with heartbeats, which leave no record in the log."""
 
-from __future__ import annotations
-
 from swoosh.client import Board, FactAccepted, Refused, Unavailable
 from swoosh.facts import HEARTBEAT_KIND, LeaseHolder, LeaseId
 

@@ -13,8 +13,6 @@ If the project uses pull requests, a merger with access to the forge runs the ``
 other merger stands by.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

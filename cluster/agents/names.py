@@ -3,8 +3,6 @@
 On each machine, only one process at a time has a name. The lock is released when the process ends.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import count
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Provides the board that all drivers read, which keeps this process's policy for secrets current."""
 
-from __future__ import annotations
-
 from cluster.shhh.process_scanner import PROCESS_SCANNER
 from swoosh.client import Board
 from swoosh.client.tasks import BoardExcerpt, FullBoardSnapshot

@@ -6,8 +6,6 @@ When it ends, so do all processes that it has started in its folder, even server
 killed, a watchdog ends them. A command that reads input while it runs gets ``CommandPipes``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import mmap

@@ -1,7 +1,5 @@
 """Reads where a project's repository is. It may have been renamed or transferred since the project was created."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 from urllib.parse import urlsplit

@@ -4,8 +4,6 @@ Such text has already been cleaned of secrets (``policy/text.py``), but the node
 policy, which forbids it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from swoosh.client import Outcome, Refused

@@ -4,8 +4,6 @@ A node counts as healthy unless the run has caused a fault there, or the node it
 an overloaded machine. So a node that a load balancer hides excuses no pause.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 It uses only the directory or the endpoints on its command line, so it never tests a real cluster by accident.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

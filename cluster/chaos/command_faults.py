@@ -4,8 +4,6 @@ A command receives the name and address of its target node only through environm
 interpreted as shell code.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import tempfile

@@ -1,7 +1,5 @@
 """Takes a cluster's one address, and the faults that its platform can cause, from the cluster's directory."""
 
-from __future__ import annotations
-
 from shlex import quote
 
 from cluster.chaos.command_faults import FaultCommands

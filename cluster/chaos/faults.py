@@ -1,7 +1,5 @@
 """Carries out the steps of a chaos plan, and records when each fault happened and whether it had an effect."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import sys

@@ -5,8 +5,6 @@ The consistency checker needs every record and idempotency key of the run, and a
 them is invalid.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

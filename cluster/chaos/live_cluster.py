@@ -5,8 +5,6 @@ nodes' logs are in the cluster's directory. ``LiveCluster.close`` ends all proce
 network and disk a node runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Injects the process and network faults that a user without root can cause in a local cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import AsyncIterator, Sequence

@@ -4,8 +4,6 @@ This happens in the callers' own process, so it needs no root and works for any 
 the idempotency key is recorded, because the others may hold a token.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Mapping

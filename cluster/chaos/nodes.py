@@ -1,7 +1,5 @@
 """Queries the status of a cluster's nodes from outside, and waits until they are ready."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Runs a chaos plan in dedicated projects, so that others can keep working in the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Sequence

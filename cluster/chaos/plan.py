@@ -4,8 +4,6 @@ A plan is a list of steps, which are carried out one after another while callers
 fault, waits, and repairs the fault. faults.py carries out the steps.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Runs local processes that can be killed and restarted, and finds free ports for them."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

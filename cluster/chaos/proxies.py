@@ -4,8 +4,6 @@ proxies.
 Data that is sent on a cut link waits in the proxy's socket until the link is restored.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import suppress

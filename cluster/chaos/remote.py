@@ -1,7 +1,5 @@
 """Finds the nodes of an operator's own cluster, and restores that cluster after a run."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping

@@ -2,8 +2,6 @@
 distributions.
 """
 
-from __future__ import annotations
-
 import html
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

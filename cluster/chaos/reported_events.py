@@ -1,7 +1,5 @@
 """Fetches the events that the cluster itself has recorded during a chaos run."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Sequence

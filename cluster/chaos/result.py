@@ -4,8 +4,6 @@
 success: the verdict ``INVALID`` has its own exit code.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from enum import IntEnum

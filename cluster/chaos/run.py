@@ -2,8 +2,6 @@
 are read.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

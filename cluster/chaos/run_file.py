@@ -3,8 +3,6 @@
 The file is meant to be sent to others. So no request's headers are in it, and its texts pass the scanner for secrets.
 """
 
-from __future__ import annotations
-
 import re
 import zipfile
 import zlib

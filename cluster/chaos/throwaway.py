@@ -1,7 +1,5 @@
 """Runs a temporary local cluster that exists only for one chaos run. The cluster needs no root privileges."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import NamedTuple

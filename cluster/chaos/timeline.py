@@ -1,7 +1,5 @@
 """Lists what has happened in a chaos run, in order, with one line for each thing, so that `grep` can follow a task."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from urllib.parse import urlsplit

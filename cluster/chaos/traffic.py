@@ -7,8 +7,6 @@ linearizably or from one node's local state, which must not be older than any st
 The traffic also tests the SDK, because the history contains the SDK's results instead of the nodes' responses.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

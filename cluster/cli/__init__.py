@@ -4,8 +4,6 @@ A command's module is loaded only when the command is used, so ``swoosh status``
 the consensus library. Results go to standard output, and messages go to standard error.
 """
 
-from __future__ import annotations
-
 import cluster.runtime.signals  # noqa: F401  (it takes them)
 
 # isort: split

@@ -3,8 +3,6 @@
 Importing the modules of all commands for `--help` would take a second.
 """
 
-from __future__ import annotations
-
 import ast
 from functools import cache
 from importlib.util import find_spec

@@ -4,8 +4,6 @@ The protocols here say what a plugin offers, and its ``conformance.py`` lets myp
 its package, its tests, and its name in ``PLUGIN_PACKAGE_NAMES``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from importlib import import_module
 from typing import TYPE_CHECKING, Protocol

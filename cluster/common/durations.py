@@ -1,7 +1,5 @@
 """Reads the durations that options take, such as `90`, `2min` or `1h30min`, and formats measured ones for people."""
 
-from __future__ import annotations
-
 import math
 import re
 from typing import Any

@@ -5,8 +5,6 @@ characters. A text is never truncated, and is refused if it is too long. Other v
 hash. A value of the wrong type counts as missing, because different releases of callers send different fields.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Brings text from other systems into the form that signed proposals must have."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterator

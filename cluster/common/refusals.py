@@ -1,7 +1,5 @@
 """Explains to the user why the cluster did not accept a proposed change to the task board."""
 
-from __future__ import annotations
-
 from swoosh.client import Outcome, Refused, Unknown
 from swoosh.outcome import Code
 from swoosh.rewording import reword_reason

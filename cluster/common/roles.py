@@ -1,7 +1,5 @@
 """Names the roles that matter in receipts, both for the commands that certify keys and for the audit."""
 
-from __future__ import annotations
-
 ADMIN = "admin"
 OPERATOR = "operator"
 AGENT = "agent"

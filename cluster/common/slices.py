@@ -3,8 +3,6 @@
 Such a sliced computation is a generator that yields None at each pause, and returns its result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Generator
 
 type Sliced[T] = Generator[None, None, T]

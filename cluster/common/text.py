@@ -4,8 +4,6 @@ A project is quarantined when a secret reaches its log, so no program output is 
 cluster's policy.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Sequence

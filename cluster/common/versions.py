@@ -1,7 +1,5 @@
 """Compares the versions of SWOOSH's releases, and knows under which statecharts this release serves."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable

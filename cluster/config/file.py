@@ -8,8 +8,6 @@ each in its own file in cluster/providers/.
 This module only describes and checks values. It never opens a file that a key names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import ip_network
 from typing import Literal

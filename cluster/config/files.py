@@ -1,7 +1,5 @@
 """Opens the files that configuration keys refer to. Each error message begins with the name of the key."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The names of the environment variables that override keys, and the manual's page
 list.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Annotated, Any, Literal, NamedTuple, get_args, get_origin

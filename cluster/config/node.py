@@ -3,8 +3,6 @@
 Relative paths are relative to the configuration file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Set
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_network

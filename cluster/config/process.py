@@ -3,8 +3,6 @@
 These variables configure a single node that has no configuration file, fault injection, and child processes.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import os
 import signal

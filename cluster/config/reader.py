@@ -3,8 +3,6 @@
 Every unknown key and every wrong value is an error: a setting that is silently ignored would show only in production.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Renders the `swoosh.toml` that `swoosh init` writes: one for each node, or one that all nodes share."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 

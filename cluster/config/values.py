@@ -1,7 +1,5 @@
 """Parses and validates the addresses in the configuration, and defines the exception for an invalid configuration."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv6Address
 

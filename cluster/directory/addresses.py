@@ -1,7 +1,5 @@
 """Relates the two ports of a node that was given one address, and converts addresses to and from cluster.json."""
 
-from __future__ import annotations
-
 from cluster.common.addresses import format_address
 from cluster.config import Address, parse_address
 from cluster.directory.platforms.platform import NodeLocation

@@ -1,7 +1,5 @@
 """Writes the script ``apply`` of a cluster's directory, which is the same on all platforms."""
 
-from __future__ import annotations
-
 from cluster.common.versions import parse_version
 from cluster.directory.files import replace_file_keeping_owner
 from cluster.directory.platform_directory import APPLY_FILE, PlatformDirectory

@@ -1,7 +1,5 @@
 """Keeps the cluster's certificate authority, and issues, renews and replaces the certificates of its nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Remembers in a cluster's directory with which stores the cluster has begun, so that it does not begin twice."""
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.config import Misconfigured

@@ -4,8 +4,6 @@ It loads the configuration with the code and the keys of each node. It also refu
 alone, such as a file outside the shared folder, and what must not travel in the open.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

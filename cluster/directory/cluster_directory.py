@@ -4,8 +4,6 @@ In one, each node has its own configuration (per_node_directory.py). In the othe
 brings it to them (platform_directory.py). opening.py tells them apart.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Reads and edits the parts of a `swoosh.toml` that concern the directory: members, and names of files."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Apart from cluster.json, this only adds files: the nodes may be running from the
 applied until its settings have been compared with theirs, because people change those on the nodes and forget the copy.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Names the files of a cluster's directory, and writes them so that a crash leaves no half of a change."""
 
-from __future__ import annotations
-
 import shutil
 import stat
 from collections.abc import Iterator, Mapping

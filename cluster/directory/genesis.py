@@ -1,7 +1,5 @@
 """Builds the genesis of a new or a restored cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Issues the license that a cluster's owner gives to themselves, if the cluster uses no license authority."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cluster.directory.files import LICENSE_FILE_NAME

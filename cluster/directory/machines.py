@@ -1,7 +1,5 @@
 """Finds and changes the settings that name a cluster's machines, for a change of members and for a restore."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path

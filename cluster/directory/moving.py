@@ -1,7 +1,5 @@
 """Creates the directory of a cluster on servers that continues the local cluster of `swoosh up`."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ It gets a new genesis, cluster id, certificates and license, so no old node can 
 keys stay. A genesis registers its keys whatever the state says about them, so it must list none that was revoked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from pathlib import Path

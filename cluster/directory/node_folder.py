@@ -4,8 +4,6 @@ They are encrypted for the recipients in the folder's ``recipients.txt``: first 
 offline identity. Such a folder may be on the node's machine, without the rest of the cluster's directory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from pathlib import Path

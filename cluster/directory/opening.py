@@ -1,7 +1,5 @@
 """Opens a cluster's directory of either layout, and first completes a change that a crash has interrupted."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from shlex import quote
 

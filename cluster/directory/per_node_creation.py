@@ -13,8 +13,6 @@ restore.py). Its people and programs keep their keys; DIR/keys has only a new ad
 license.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -4,8 +4,6 @@ A new node gets the configuration and the shared secrets of an existing member, 
 The new node's directory is created atomically, so an interrupted command leaves either the whole directory or nothing.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Creates a directory whose nodes share one configuration. platform_directory.py describes its files."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

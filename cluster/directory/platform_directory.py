@@ -12,8 +12,6 @@
 No store is here, so all of it may be given to the nodes again at any time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from shlex import quote

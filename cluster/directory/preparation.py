@@ -1,7 +1,5 @@
 """Writes what a platform needs to run the cluster of a directory, once checks.py has accepted the directory."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path

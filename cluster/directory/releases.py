@@ -7,8 +7,6 @@ statechart is active. For the time in which they are down, the directory remembe
 revisions.py refuses an older release on the workstation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from shlex import quote
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The file is named by its state's hash, and written before the new genesis. So af
 data.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Iterator, Sequence

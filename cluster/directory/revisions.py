@@ -9,8 +9,6 @@ Beside the revision, the platform gets a mark with the release of the workstatio
 release before 0.14.0 takes the mark for a revision that it does not remember, and so refuses too.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from shlex import quote

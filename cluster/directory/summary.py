@@ -3,8 +3,6 @@
 Every command with `--cluster` may read it, so this module must load quickly.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from pathlib import Path
 from typing import Any

@@ -5,8 +5,6 @@ But it notes with each event its *offset*: the sum of all jumps so far. If the o
 jumps in between have been undone, and the events in between are moved back by them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import groupby
 

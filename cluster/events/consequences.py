@@ -4,8 +4,6 @@ A node that is cut off believes that all others are gone, and one that hardly ru
 Such events are left out if the histories also show their cause.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

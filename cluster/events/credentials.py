@@ -1,7 +1,5 @@
 """Records refused credentials as events and log lines, at a rate that strangers cannot raise."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 The winner knows best when and why it campaigned. Only the previous leader knows why it handed over.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import StrEnum, auto
 

@@ -1,7 +1,5 @@
 """Defines an event. Its texts never contain a secret, an unknown token, or a text of a project."""
 
-from __future__ import annotations
-
 import math
 from enum import StrEnum
 

@@ -5,8 +5,6 @@ says when the node was last running. Nothing is synced, and a thread does the wr
 holds up the node.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 import zlib

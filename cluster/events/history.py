@@ -4,8 +4,6 @@ Each kind of event has a bound of its own, so a flood of one kind never pushes o
 to the file again under its number. The file is rewritten when it reaches its size limit.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable

@@ -1,7 +1,5 @@
 """Derives from merged events who led, who was absent, and which problems lasted, for the lanes on the page."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence

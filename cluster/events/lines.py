@@ -1,7 +1,5 @@
 """Encodes and decodes the lines of a history's file. Earlier releases ignore the fields that they do not know."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import msgspec

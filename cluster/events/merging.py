@@ -1,7 +1,5 @@
 """Merges the histories of several nodes, so that one incident reads as a few lines."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ No node can record an outage by itself, since all of them may be down. But each 
 is whatever kept that leader from working. Where the histories that are present cannot tell, the time is called unknown.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import zip_longest

@@ -1,7 +1,5 @@
 """Defines the problems that a node reports, and turns each one that lasts into an event, whatever its code."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict, deque
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Says in one sentence what callers have suffered in a period, and which nodes have restarted."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

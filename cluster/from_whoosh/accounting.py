@@ -3,8 +3,6 @@
 It also names the data that the copied rows lose.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection, Iterable, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Counts the calls of WHOOSH's routes, their failures and their latency, on one node or summed over all nodes."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 
 import msgspec

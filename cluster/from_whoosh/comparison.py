@@ -9,8 +9,6 @@ The projects that WHOOSH has when the comparison starts, or resumes after a gap,
 leader can take over the comparison at any time, with the previous leader's results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, NamedTuple

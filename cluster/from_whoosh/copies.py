@@ -4,8 +4,6 @@ A request's body is parsed by the same functions as when SWOOSH serves that requ
 call are understood alike.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple

@@ -6,8 +6,6 @@ rules apply as usual. They decide whether SWOOSH would have accepted the request
 changed.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 import msgspec

@@ -3,8 +3,6 @@
 A field is compared only if ``COMPARED_FIELDS`` lists it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Literal, NamedTuple
 

@@ -5,8 +5,6 @@ difference or a gap in the comparison restarts that period. A new rollout plan r
 limits are set before the results are known. The leader keeps a premature switch out of the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

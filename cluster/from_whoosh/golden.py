@@ -7,8 +7,6 @@ more than was intended is an error. A masked field is left out of the comparison
 response.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence

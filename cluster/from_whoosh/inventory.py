@@ -3,8 +3,6 @@
 Every listed row ends up either in the data or among the rows that are left out, with a reason.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum

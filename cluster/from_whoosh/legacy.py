@@ -3,8 +3,6 @@
 The comparison and the import read WHOOSH's responses only through this module.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import cache

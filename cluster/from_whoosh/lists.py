@@ -4,8 +4,6 @@ WHOOSH has not published the shape of these lists, or how it divides them into p
 conventions, and raises an error for anything else. It must never return a part of a list as if it were the whole.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

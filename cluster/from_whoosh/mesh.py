@@ -4,8 +4,6 @@ WHOOSH finds its agents by itself, and CHORUS builds its peer-to-peer mesh from 
 not published, so they are compared only by their multiaddrs and the lengths of their lists.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Any

@@ -6,8 +6,6 @@ back. So the next leader can continue with those results. When all nodes stop, t
 requests were missed.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 import msgspec

@@ -9,8 +9,6 @@ tasks become items of a Design Brief instead, and `swoosh worker run --brief-fil
 plan.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum, auto

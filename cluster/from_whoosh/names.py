@@ -6,8 +6,6 @@ original id, so calls that are forwarded to WHOOSH are translated. Task ids are 
 the task of an issue its own id.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

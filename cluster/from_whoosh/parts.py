@@ -2,8 +2,6 @@
 cluster answers a call.
 """
 
-from __future__ import annotations
-
 from typing import Literal, get_args
 
 from swoosh import log_time

@@ -4,8 +4,6 @@ shows the migration's progress.
 The call counters start at zero whenever the node starts. All data that must survive a restart is in the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

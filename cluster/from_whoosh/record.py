@@ -3,8 +3,6 @@
 The leader writes the results. The other members keep a copy, so that a new leader can continue the comparison.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

@@ -4,8 +4,6 @@ It makes only the checks that need no project, has no side effects, and charges 
 (comparison.py) finds out whether the statechart would accept the request.
 """
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_event

@@ -3,8 +3,6 @@
 The page needs no other file. Its texts come from callers of WHOOSH, so every text is escaped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from html import escape
 

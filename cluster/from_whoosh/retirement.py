@@ -3,8 +3,6 @@
 Whatever cannot be checked is listed too, so an empty list never hides a failed check.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from typing import Any, Literal
 

@@ -5,8 +5,6 @@ agents that register, so `swoosh simulate agent` works with it. To see whether a
 faults with `--plant` or `PATCH /control`. Each fault affects one write request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

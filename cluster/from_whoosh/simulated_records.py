@@ -5,8 +5,6 @@ complete it. Like the real WHOOSH, it knows nothing of transitions, phases or ha
 transaction, so an injected fault can undo or delay the change as a whole.
 """
 
-from __future__ import annotations
-
 import json
 import sqlite3
 import weakref

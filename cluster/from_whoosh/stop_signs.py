@@ -6,8 +6,6 @@ stays with the system that answers it, and no further part can be switched. Only
 plan.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import NamedTuple
 

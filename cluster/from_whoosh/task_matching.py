@@ -4,8 +4,6 @@ Tasks are matched by the address of their issue. If one system lists no address,
 by title.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
 

@@ -10,8 +10,6 @@ council that SWOOSH stores, because otherwise two agents could get the same role
 Without `whoosh.legacy_url`, this module does nothing.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -4,8 +4,6 @@ Callers choose the paths, so each table has a fixed size, and none of it becomes
 in memory, and begin empty when the node starts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ The user's own settings, hooks and credentials apply here. For repositories that
 ``cluster.helper.repository``. A command never prompts, has a time limit, and is stopped when its caller is cancelled.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@ git, which may fetch and push with a token; the sandbox, which hides the token f
 from transcripts.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Defines the base class of all errors of repositories and workspaces."""
 
-from __future__ import annotations
-
 
 class RepositoryError(Exception):
     """An operation on the repository or on a workspace has failed. The message says why, and what to do."""

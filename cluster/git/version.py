@@ -1,7 +1,5 @@
 """Checks the version of git first, so that an old git causes one clear message instead of many failed commands."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from pathlib import Path

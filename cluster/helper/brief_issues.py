@@ -5,8 +5,6 @@ work has ended, until the issue changes or the board has work again. These proje
 nobody else takes gets a comment.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable

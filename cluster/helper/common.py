@@ -11,8 +11,6 @@ the next read shows it.
 A worker must never access a node's internals. It uses only the API that any caller can use.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, NamedTuple, Protocol

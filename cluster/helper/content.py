@@ -9,8 +9,6 @@ This module has no side effects and must never open a file. Paths are bytes, bec
 valid text. `validation` decides whether a name is acceptable, since content needs a hash before it can be judged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ the same content at once. Damage from a crash or a disk is noticed when a file i
 anything missing can be fetched again.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -12,8 +12,6 @@ receiver or tools, a new project may need them. So the workers wait until somebo
 tools, or until an operator has said that the project needs neither.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial

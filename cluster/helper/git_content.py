@@ -5,8 +5,6 @@ policy, so a new version costs as much as the files that have changed. Workspace
 pointers are content like any other here.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple

@@ -4,8 +4,6 @@
 One stream of events serves all projects, so a helper needs only one connection, however many projects there are.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Records on a project's board what keeps `swoosh helper` from serving it, since nobody reads the helper's own log."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Hashable, Iterable
 from contextlib import suppress
 

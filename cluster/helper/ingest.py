@@ -14,8 +14,6 @@ A follower indexes each commit of its ref once. So it undoes neither a rollback 
 followers of two refs come to rest.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Iterator
 from typing import Any

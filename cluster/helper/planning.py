@@ -3,8 +3,6 @@
 The functions are pure, so that all helpers of a project arrive at the same plan.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -14,8 +14,6 @@ The next step follows from the committed environment alone, so a restarted worke
 obtains the receipts (cluster/providers/environment.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

@@ -4,8 +4,6 @@
 * ``ROOT/assets/PROJECT/ASSET/`` is the directory of a current asset.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hmac
 import os

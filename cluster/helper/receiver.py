@@ -11,8 +11,6 @@ It follows the rules for all receivers (docs/reference/effect-hooks.md), and is 
 It must never use a name as a path, because the name of an asset does not say where it is stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Annotated, Any, Literal, NamedTuple, Protocol
 

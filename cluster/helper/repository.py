@@ -6,8 +6,6 @@ Repositories are not trusted: their bytes, entries and time are limited, git nev
 not followed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

@@ -15,8 +15,6 @@ delivered, or that an operator dropped, is not started again: the worker then st
 tasks. It sets its pins once, and keeps those that somebody else sets afterwards. Without pins it keeps what is there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple

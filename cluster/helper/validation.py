@@ -4,8 +4,6 @@ The content is not trusted. The checks do not rely on git either, since a reposi
 have no side effects; faults appear in the reason of INGESTION_FAILED.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ A forged webhook counts against the rate limit of its IP address. Nothing here m
 secret. authorisation.py handles tokens.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from aiohttp import web

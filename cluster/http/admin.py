@@ -6,8 +6,6 @@ transferring leadership, concern a single node and not the replicated state. An 
 current time, and an order leaves no entry in the log. A key with the role backup may order snapshots and backups.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from functools import partial
 from typing import Any

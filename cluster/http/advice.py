@@ -3,8 +3,6 @@
 The responding node adds this from its own state and clock. No rule reads it.
 """
 
-from __future__ import annotations
-
 from msgspec import UNSET
 from msgspec.structs import replace
 

@@ -5,8 +5,6 @@ path and for plugins. A handler that shows several projects filters them by `Req
 the request is authorised.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ Tasks, rules and the merge queue have the same form as in `GET /state`. As on th
 slices.
 """
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from cluster.common.slices import run_with_event_loop_pauses

@@ -3,8 +3,6 @@
 Only the most recently changed boards are measured, so that a scrape stays small and quick.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Generator
 

@@ -13,8 +13,6 @@ The scan for secrets comes last (cluster/proposals/secret_check.py). A proposal 
 its project is quarantined. Only admitted proposals are scanned, so strangers cannot quarantine a project.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 

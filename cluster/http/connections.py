@@ -5,8 +5,6 @@ to parse often holds the cookies of another site's single sign-on. So only known
 repeated.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

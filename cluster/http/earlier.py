@@ -1,7 +1,5 @@
 """Serves reads of earlier states: `GET /changes`, and the parameter `at` of other reads."""
 
-from __future__ import annotations
-
 import re
 
 import msgspec

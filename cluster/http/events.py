@@ -1,7 +1,5 @@
 """Serves `GET /members/events`, which merges the histories of all members that respond. It needs no leader."""
 
-from __future__ import annotations
-
 from aiohttp import web
 from msgspec.msgpack import Decoder
 

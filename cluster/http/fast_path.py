@@ -14,8 +14,6 @@ route that a plugin handles. WHOOSH's task routes are left to aiohttp while a pl
 migration from WHOOSH. tests/http/test_both_paths.py checks that both paths give the same responses.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Stops the whole node if a request runs into a fatal error."""
 
-from __future__ import annotations
-
 from cluster.runtime import exits
 from cluster.runtime.exits import ExitCode
 from swoosh.errors import CorruptDataError

@@ -5,8 +5,6 @@ leader. Otherwise a container's health check would restart the node, which helps
 with 200 or 503 and one line of text.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Literal, NamedTuple
 

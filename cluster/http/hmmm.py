@@ -6,8 +6,6 @@ may repeat a message. The leader collects the votes, and proposals are handled a
 messages are ignored, and the response says so.
 """
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from cluster.http import responses, transition

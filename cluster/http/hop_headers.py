@@ -1,7 +1,5 @@
 """Removes the headers that a proxy must not pass on (RFC 9110 §7.6.1)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 _HOP_BY_HOP_HEADERS = frozenset(

@@ -5,8 +5,6 @@ then lets that page read the node's responses, and sends the page's host name as
 rebound, so it is always accepted.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from functools import lru_cache

@@ -13,8 +13,6 @@ The proxy must not follow redirects, cache, or evaluate requests. It responds by
 It keeps no data, so it may be killed at any moment, and any number of proxies may run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from http import HTTPStatus
 from typing import Any

@@ -4,8 +4,6 @@ A node knows little about its peers, so it asks each peer for a report over the 
 `CACHE_TTL_SECONDS`, however many clients call the route, and never when no client calls it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable, Coroutine, Mapping

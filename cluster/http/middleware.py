@@ -7,8 +7,6 @@ time on every request. The fast path calls the same middleware, except for propo
 belongs in fast_path.py too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import lru_cache

@@ -4,8 +4,6 @@ As with `GET /windows`, time conditions are evaluated with this node's clock. A 
 evaluated with the leader's clock instead.
 """
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from cluster.http import responses

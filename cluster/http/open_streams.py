@@ -3,8 +3,6 @@
 The connection is closed from outside the handler, which may be waiting for a slow reader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 

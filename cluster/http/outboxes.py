@@ -5,8 +5,6 @@ An order is signed for one node and one target, written ``OUTBOX`` or ``OUTBOX/P
 the log notes the record and the admin who gave the order.
 """
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from cluster.http import responses

@@ -5,8 +5,6 @@
 The web page shows the responses of the other routes and changes nothing. The files in static/ are served as they are.
 """
 
-from __future__ import annotations
-
 from importlib.resources import files
 from pathlib import Path
 

@@ -9,8 +9,6 @@ ignored silently, since clients add them to bypass caches. A POST with `dry_run`
 refused, so that it is not carried out by mistake.
 """
 
-from __future__ import annotations
-
 import json
 from functools import cache
 from importlib.resources import files

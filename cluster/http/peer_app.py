@@ -4,8 +4,6 @@ Membership, form and size are checked here for all calls. A handler gets the req
 decoded message.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from functools import partial

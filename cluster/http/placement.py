@@ -8,8 +8,6 @@ prefix of `/PROJECT/` decides: `+` means this cluster, and `-` or no match means
 only forbid a creation, so its sender need not be trusted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

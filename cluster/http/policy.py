@@ -1,7 +1,5 @@
 """Serves `GET /policy`, from which agents, mergers and workers learn what the cluster scans for."""
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from cluster.http import responses

@@ -1,7 +1,5 @@
 """Opens a node's two ports and its connections to the other members, first without a store and then with one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager

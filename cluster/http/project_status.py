@@ -3,8 +3,6 @@
 The status consists of the project's condition and the reason why it waits.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from aiohttp import web

@@ -4,8 +4,6 @@ One round of consensus releases hundreds of waiting reads at once. If they were 
 a leader's heartbeats.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 

@@ -8,8 +8,6 @@ refused, unless the caller asks to skip them. A caller that knows nothing of ret
 remaining records for the whole history, or request the same page for ever.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import chain
 

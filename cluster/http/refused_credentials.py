@@ -3,8 +3,6 @@
 Of what a caller has sent, only a well-formed public key is kept. Anything else might be a secret in the wrong field.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from cluster.events.credentials import RefusedCredential

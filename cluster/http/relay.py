@@ -10,8 +10,6 @@ Prometheus cannot send another header to each target, so it names the member in 
 Only the routes that operators need are passed on. Proposals have their own way to the leader, with its limits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
 from typing import NamedTuple
 

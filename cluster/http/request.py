@@ -4,8 +4,6 @@ Every error in a request is raised as `Malformed` with its refusal code, which t
 length that the client states is never trusted.
 """
 
-from __future__ import annotations
-
 import codecs
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field

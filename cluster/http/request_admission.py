@@ -9,8 +9,6 @@ This module decides only when a request starts. Whether a proposal may enter the
 cluster/proposals/admission.py.
 """
 
-from __future__ import annotations
-
 import heapq
 import re
 from collections.abc import Callable

@@ -5,8 +5,6 @@ the fields of the design brief (reason and failing guard). A 4xx status is final
 response says whether the proposal may have been admitted. A 500 status means a bug.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 from http import HTTPStatus
 from math import ceil

@@ -5,8 +5,6 @@ Each open page sends the same requests every few seconds. A reader that sends `C
 `min_index` or the current leader. Readers without that header always get a new response.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import OrderedDict

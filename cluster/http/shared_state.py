@@ -5,8 +5,6 @@ projects. Such a key's entry is shown whole, because its certificate covers all 
 the whole state, on which proposals are based.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 

@@ -6,8 +6,6 @@ would make the node verify many more proposals than it can decide. So beyond `SH
 preference is ignored, as RFC 7240 allows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -5,8 +5,6 @@ committed state is shown. A large state is written in slices, and other requests
 immutable, all slices show the same state.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple

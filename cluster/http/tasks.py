@@ -5,8 +5,6 @@ A project has a board, or a plan that its council has locked. Either may have th
 index of a board's tasks. The tasks of a plan are counted in slices, and other requests are served in between.
 """
 
-from __future__ import annotations
-
 from heapq import nsmallest
 from typing import Any
 

@@ -5,8 +5,6 @@ module `responses` build the response. A handler never retries, and never respon
 Status 202 means the same as 200 and is sent no earlier.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from itertools import islice

@@ -5,8 +5,6 @@ cluster/agents/policy/views/ builds each view in slices, and other requests are 
 serves the same views with additional data that a node lacks, such as the idle agents.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import msgspec

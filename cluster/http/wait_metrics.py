@@ -5,8 +5,6 @@ wait began, so each node counts from the scrape at which it first saw the wait.
 A scrape looks at a limited number of projects, to stay quick.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import islice

@@ -4,8 +4,6 @@ Such a node is live and not ready, and has no data to protect. It reports its he
 and passes operators' requests on, so that one reachable node is enough.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -5,8 +5,6 @@ Events are only notifications: a reader that needs certainty reads `/state` or `
 disconnected and can resume where it stopped. A slow stream delays nothing else.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Iterable, Iterator

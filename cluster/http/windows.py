@@ -5,8 +5,6 @@ the log entry, so its result may differ near the edge of a window. Callers can u
 would be refused.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from aiohttp import web

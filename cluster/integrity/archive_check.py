@@ -5,8 +5,6 @@ store's records begin. Each removed task must be in the archive unchanged. The s
 against which the task is checked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import groupby
 from pathlib import PurePosixPath

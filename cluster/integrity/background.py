@@ -4,8 +4,6 @@ A running node checks the state in each new snapshot. The nodes also take turns 
 snapshot. A node stops if its replay gives other bytes than it has stored, because its state is then not a valid copy.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

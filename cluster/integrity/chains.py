@@ -5,8 +5,6 @@ match the manifest. Every WAL record must follow from the previous record, and t
 ledger and the head rows must follow from the WAL records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

@@ -19,8 +19,6 @@ applied before. Reports are repeated until they are settled.
 Hashes are only compared, never repaired: a stopped node returns with the state of a peer.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Any

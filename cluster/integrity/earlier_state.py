@@ -11,8 +11,6 @@ the history, followed by an empty list; and the ledger entries of the idempotenc
 Every query waits for this process to start, so the module imports little.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable, Iterator

@@ -11,8 +11,6 @@ data/waiting/
 So a crash leaves either an empty disk with the same id, or a whole store. No existing store is ever replaced.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from dataclasses import replace

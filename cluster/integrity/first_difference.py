@@ -6,8 +6,6 @@ copies, only its head is read. Only records that both copies still keep can be c
 limits the comparison.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Protocol
 

@@ -5,8 +5,6 @@ even in a damaged batch of the write-ahead log, or in a table that the MANIFEST 
 same index, the one that was added later counts, so add the older files first. This module changes no file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Copies the log entries between two checked snapshots into the history, before the node deletes them from its log."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cluster.integrity.stored import read_first_log_index, read_log

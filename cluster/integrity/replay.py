@@ -5,8 +5,6 @@ restore of a cluster. The starting state may be a genesis, a store, a snapshot o
 modified.
 """
 
-from __future__ import annotations
-
 from swoosh.chart import Chart
 from swoosh.idempotency import LedgerEntry
 from swoosh.machine import Applied, Machine, StateSource

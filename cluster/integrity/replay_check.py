@@ -4,8 +4,6 @@ The replayed records must equal the stored records byte for byte, and the cluste
 also checks that every signer was registered when its entry was appended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from cluster.integrity.checkpoints import is_hash_report_due

@@ -9,8 +9,6 @@ can still be shown.
 So a restored node can never vote in the earlier cluster, and the result is like that of `swoosh init`.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager

@@ -14,8 +14,6 @@ data/salvaging/
 The old witness is set aside first and the new one arrives last, so no node can start in between.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ change. Only damage rules a source out. A full disk or a lack of memory ends the
 never settles for an older state because of them.
 """
 
-from __future__ import annotations
-
 import errno
 import shutil
 from collections.abc import Iterator

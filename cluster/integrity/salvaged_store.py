@@ -5,8 +5,6 @@ may have seen their indexes and terms. The new log then skips ahead, as after a 
 entries count as empty entries that were compacted, so the state and the cluster's id stay the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

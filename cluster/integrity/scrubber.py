@@ -13,8 +13,6 @@ pauses in between. Two passes begin in each configured scrub period, so that eac
 The scrubber must never write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 from typing import Any

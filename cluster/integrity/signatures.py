@@ -3,8 +3,6 @@
 Everything must have been signed for this cluster, and the recorded votes must be exactly the valid ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from cluster.integrity.stored import IntegrityFinding, StoreUnderCheck, decode_json_object

@@ -12,8 +12,6 @@ since the node later runs as that user. A file that the user may not open does n
 replace a store.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from itertools import count

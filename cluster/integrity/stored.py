@@ -1,7 +1,5 @@
 """Gives the integrity checks read-only access to a store and its log."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 

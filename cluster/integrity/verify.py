@@ -7,8 +7,6 @@ stopped node's store or on a snapshot. A running node runs checks through backgr
 or write to the data that it examines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 

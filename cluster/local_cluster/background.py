@@ -2,8 +2,6 @@
 process can stop it.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -5,8 +5,6 @@ a copied folder, it even accepts the same keys. So a request is sent only while 
 that its nodes are running, and it goes to the address that they have at that moment.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path

@@ -5,8 +5,6 @@ its folder. A folder that is now at another path is a copy if the original is st
 been moved.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from pathlib import Path

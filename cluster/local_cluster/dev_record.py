@@ -5,8 +5,6 @@ the keys that it points to. The file is valid only while `swoosh dev` has it loc
 never used.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Defines the paths of the files of `swoosh up`, inside the folder that ``cluster.local_cluster.home`` describes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cluster.local_cluster.home import RepositoryHome

@@ -18,8 +18,6 @@ A workspace is a repository with a ``.git/swoosh`` of its own. There ``key.pem``
 ``workspace`` contains the agent's public name.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterable

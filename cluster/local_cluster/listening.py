@@ -4,8 +4,6 @@ While the nodes listen for other machines, every read needs a token, even a read
 through a tunnel looks like a local request. Commands in the repository make theirs from the person's key.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Sequence

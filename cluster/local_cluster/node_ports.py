@@ -3,8 +3,6 @@
 A list of ports has two entries for each node: the port for callers, and then the port for the other nodes.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import re

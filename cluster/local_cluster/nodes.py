@@ -1,7 +1,5 @@
 """Runs the nodes of a cluster for `swoosh up` or `swoosh dev` on this machine, each in its own process."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path

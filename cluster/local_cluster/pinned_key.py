@@ -5,8 +5,6 @@ recreated at each start, since clients compare only the key (swoosh/client/pins.
 this machine, and to machines that joined before the key existed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

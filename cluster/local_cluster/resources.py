@@ -1,7 +1,5 @@
 """Tells whether the machine has enough disk space left to start a node or an attempt."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterable
 from pathlib import Path

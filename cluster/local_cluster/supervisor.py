@@ -3,8 +3,6 @@
 No child is left running when this process ends, even if it is killed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -3,8 +3,6 @@
 A command locks its folder. If it is killed, the lock is released, and the next command removes the folder.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

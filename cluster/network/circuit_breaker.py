@@ -9,8 +9,6 @@ The breaker also tracks the pauses that an outside system asks for with 429 or `
 not broken, so the breaker stays closed.
 """
 
-from __future__ import annotations
-
 from cluster.runtime.backoff import double_pause
 from cluster.runtime.clock import Clock
 from swoosh.hlc import format_timestamp

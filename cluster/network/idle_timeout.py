@@ -1,7 +1,5 @@
 """Limits how long a download may be silent, instead of how long it may take, so that it succeeds on a slow link too."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextvars import ContextVar

@@ -12,8 +12,6 @@ The current time is the timestamp that a log entry would get now, so traffic is 
 module must read committed state only.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reads ``cluster.json``, the file in which `swoosh init` lists the nodes of a cluster and their addresses."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import NamedTuple
 

@@ -16,8 +16,6 @@ Each connection to an outside system serves one request and is then reset. A poo
 message after the license has ended, and the kernel would resend a dropped request for a minute.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import socket

@@ -5,8 +5,6 @@ sends it, and the handlers are in cluster/http/peer_app.py. Members of different
 must keep its meaning, and every new field of a request or a response must have a default.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterable, AsyncIterator, Callable
 from dataclasses import dataclass
 from http import HTTPStatus

@@ -4,8 +4,6 @@ aiohttp pools its connections by the host in the URL. So each combination of tho
 and no request is sent on a pooled connection to a member's former address.
 """
 
-from __future__ import annotations
-
 import socket
 from typing import NamedTuple
 

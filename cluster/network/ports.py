@@ -1,7 +1,5 @@
 """Tells whether a port of this machine is in use, without connecting to it."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from ipaddress import ip_address

@@ -2,8 +2,6 @@
 equal.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from pathlib import Path
 from urllib.parse import urlsplit

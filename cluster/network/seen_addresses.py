@@ -7,8 +7,6 @@ Such an address is only one more to try, beside the configured one. It may be wr
 translation, so the certificate still decides who has answered. Nothing here is stored or replicated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

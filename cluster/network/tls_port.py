@@ -5,8 +5,6 @@ must know the kind of connection before it creates a transport, and cannot put a
 module accepts the sockets itself, and peeks at the first byte.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Keeps the names of the other nodes, and the addresses of their peer ports."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from cluster.config import Address, NodeConfig

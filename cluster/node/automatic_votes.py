@@ -12,8 +12,6 @@ This module must never vote for a set of council members that it has not checked
 whose electors are people.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Runs the background tasks of a node. An exception in any task ends the process, so that no task fails unnoticed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from typing import Any

@@ -4,8 +4,6 @@ All cached data is derived from committed state, and none of it is hashed or sto
 is first needed.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Generator
 from itertools import islice

@@ -7,8 +7,6 @@ entry that ends a membership configuration, and a removed node gets no entries f
 reaches back far enough, the fetching node installs a snapshot.
 """
 
-from __future__ import annotations
-
 import msgspec
 from msgspec.msgpack import Decoder
 

@@ -5,8 +5,6 @@ members of the new configuration cannot elect a leader. So all of those members 
 reach each other. These checks protect availability, and safety does not depend on them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 

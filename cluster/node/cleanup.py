@@ -15,8 +15,6 @@ The order matters:
 5. The snapshot of step 2 shares the files from before the compaction, so another snapshot replaces it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from enum import StrEnum
 from functools import partial

@@ -11,8 +11,6 @@ filled faster in that hour and has reached a new low, so that a flood of writes 
 forecast begins anew when the node starts.
 """
 
-from __future__ import annotations
-
 import math
 from array import array
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,7 +1,5 @@
 """Records the elections that a node sees in its history of events, and lists the latest ones for `GET /members`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

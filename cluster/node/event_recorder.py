@@ -1,7 +1,5 @@
 """Watches a node, and records its problems and the changes of its cluster in the history of events."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator
 

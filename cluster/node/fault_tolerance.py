@@ -1,7 +1,5 @@
 """Computes how many members may fail, whichever they are, when some links between members are broken."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from itertools import combinations
 

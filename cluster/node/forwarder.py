@@ -13,8 +13,6 @@ of the message has left this node, and the call of a caller that gives up is rem
 sent, a missing answer means "unknown", not "refused".
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 from collections import Counter, defaultdict

@@ -6,8 +6,6 @@ catch_up.py uses that index to choose where to fetch entries, and change_readine
 of members may be sealed. A greeting promises nothing, and never counts towards a majority.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from typing import Any, NamedTuple
 

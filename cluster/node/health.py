@@ -3,8 +3,6 @@
 The probes, `/health` and `swoosh status` all report what this module says.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from enum import Enum, auto

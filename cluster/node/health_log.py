@@ -1,7 +1,5 @@
 """Logs when a node becomes unhealthy and when it recovers, so that the log shows what `/health` showed."""
 
-from __future__ import annotations
-
 import structlog
 
 from cluster.runtime.clock import Clock

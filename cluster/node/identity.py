@@ -1,7 +1,5 @@
 """Reads from a node's store which cluster the node belongs to, and who the members are."""
 
-from __future__ import annotations
-
 from cluster.proposals import chart_support
 from cluster.raft.driver import ClusterIdentity
 from cluster.storage.bootstrap import read_bootstrap

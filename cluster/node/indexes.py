@@ -6,8 +6,6 @@ readers, and only the first reader after a start waits for all projects to be re
 projects, or hold on to one that has left the state machine's cache.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from bisect import bisect_left

@@ -5,8 +5,6 @@ restart, and fails there. Only a new process shows that for certain. But such a 
 it is started only after a file that the node has loaded has changed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -4,8 +4,6 @@ A system that the configuration leaves out gets no providers and no traffic. Eac
 providers (cluster/providers/system.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 
 from cluster.config import NodeConfig

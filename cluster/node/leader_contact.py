@@ -4,8 +4,6 @@ A node that is cut off or far behind answers at once, so that its callers can tr
 neither, because the remaining members still hear each other. Their callers wait for the next leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum, auto
 

@@ -3,8 +3,6 @@
 All of this work ends with the leader's term, so that only one node does it at a time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from typing import Any

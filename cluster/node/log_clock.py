@@ -2,8 +2,6 @@
 (`cluster.raft.interfaces.LogTimeProvider`).
 """
 
-from __future__ import annotations
-
 from cluster.runtime.clock import Clock
 from swoosh import entry, log_time
 from swoosh.machine import Machine

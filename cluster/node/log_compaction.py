@@ -4,8 +4,6 @@ Deleting entries frees no space by itself: RocksDB keeps them until it rewrites 
 those files. Both happen only after further writes, which a node with a low disk refuses.
 """
 
-from __future__ import annotations
-
 import structlog
 
 from cluster.node.cleanup import ErasureCleanup

@@ -1,7 +1,5 @@
 """Declares a peer call that a command makes too, so that the command need not load the node's routes."""
 
-from __future__ import annotations
-
 from msgspec.msgpack import Decoder
 
 from cluster.network.peer_calls import PeerCall

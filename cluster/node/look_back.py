@@ -5,8 +5,6 @@ a reconstruction hardly delays callers or consensus, however far back it goes. T
 the records of a project, but no state is shown whose records have been removed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from asyncio.subprocess import Process
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Names the parts of a node from which its verdict and its problems are derived."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from cluster.config import NodeConfig

@@ -4,8 +4,6 @@ The server, the simulation and the tests all build the same `Node`, with differe
 passes real clocks, disks and sockets, and the simulation and the tests pass simulated ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 

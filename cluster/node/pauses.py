@@ -3,8 +3,6 @@
 Short timers miss that: each begins right after a pause, and ends before the next one.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from itertools import cycle

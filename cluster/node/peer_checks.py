@@ -13,8 +13,6 @@ The response also lists its sender's Raft links, from which a node learns that a
 It says where those members were seen, so that two nodes with new addresses find each other through a third.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterable, Callable, Collection, Coroutine, Mapping
 from dataclasses import dataclass
 from itertools import combinations

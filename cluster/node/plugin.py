@@ -1,7 +1,5 @@
 """Defines the interface through which a node uses a plugin. cluster/cli/plugins.py lists the plugins."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Protocol
 

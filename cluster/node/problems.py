@@ -3,8 +3,6 @@
 To add a problem, give it a `NodeProblemCode`, and yield it here or pass it to `NodeHealthTracker.add_warning`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

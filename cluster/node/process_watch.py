@@ -1,7 +1,5 @@
 """Tells what the operating system has done to this node's process: why it was frozen, and whether it may open files."""
 
-from __future__ import annotations
-
 import errno
 import math
 import os

@@ -1,7 +1,5 @@
 """Makes a read wait until this node's state is as recent as the caller asked for."""
 
-from __future__ import annotations
-
 from cluster.integrity.checkpoints import StateHashComparer
 from cluster.node.health import NodeHealthTracker
 from cluster.node.wait_limit import TooManyWaitingCallers, WaitingCallerLimit

@@ -3,8 +3,6 @@
 No hash covers these records. While the disk is stalled they are buffered in memory, and the oldest are dropped.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 

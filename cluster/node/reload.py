@@ -1,7 +1,5 @@
 """Reloads the configuration keys that config/file.py marks as `Live` while a node runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 It reads the replicated state, so every node says the same, also after a restart or with a new disk.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

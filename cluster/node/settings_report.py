@@ -4,8 +4,6 @@ The report has the values of `swoosh.toml`, which holds no secrets. What the nam
 Their key is derived from the node's signing key, so nobody without that key can test a guessed secret against them.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Iterator, Mapping
 from typing import Any

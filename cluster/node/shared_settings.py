@@ -8,8 +8,6 @@ differ.
 Only a setting's meaning is compared, and not the name of its file, the order of its lines, or its comments.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Iterable, Mapping
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Checks that the cluster accepts signatures made with a node's signing key."""
 
-from __future__ import annotations
-
 from shlex import quote
 
 from cluster.config import NodeConfig

@@ -1,7 +1,5 @@
 """Finds out whether a node's disk, links or processor are slow, and whether another member would lead faster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import StrEnum

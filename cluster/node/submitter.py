@@ -5,8 +5,6 @@ The leader puts proposals into its own queue (proposals/queue.py). Any other nod
 that it cannot reach a leader holds nothing (leader_contact.py).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext

@@ -4,8 +4,6 @@ A project in memory has sorted lists of its tasks' names, which follow its chang
 compressed to a few bytes per task, and only the tasks of the requested page are read from the store.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections import Counter
 from collections.abc import Generator, Iterator, Mapping, Sequence

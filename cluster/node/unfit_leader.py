@@ -11,8 +11,6 @@ Other members may also be unable to forward proposals to the leader. In that cas
 easier to reach (peer_checks.py), and keeps leading if no member is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 import structlog

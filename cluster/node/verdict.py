@@ -4,8 +4,6 @@ The leader's verdict counts, and a follower repeats what it knows of the leader.
 a cluster that refuses work may still serve reads and accept repairs.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ Each waiting caller costs a connection, a timer and a place in a list, and calle
 happens. When the limit is reached, further callers are refused at once; they can try another node or try again later.
 """
 
-from __future__ import annotations
-
 
 class TooManyWaitingCallers(Exception):
     """Signals that the limit of waiting callers is reached. Nothing was started for the refused caller."""

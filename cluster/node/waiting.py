@@ -8,8 +8,6 @@ Empty nodes never form a cluster by themselves, since volumes that failed to mou
   which copies the cluster's data until an admin accepts it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from enum import Enum, StrEnum, auto
 from typing import Protocol

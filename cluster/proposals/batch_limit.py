@@ -6,8 +6,6 @@ the limit from before it is parsed until it is decided, even if its caller has d
 unparsed, and their callers take turns (ranks.py).
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_left, insort
 from collections.abc import AsyncIterator

@@ -10,8 +10,6 @@ This module cannot detect a build that applies other rules under the same statec
 statechart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -6,8 +6,6 @@ The remaining space is a reserve for repairs: the node still accepts the steps t
 its peers replicate to it. When nothing fits any more, the node stops with the exit code of a failed disk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 import structlog

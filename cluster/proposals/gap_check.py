@@ -4,8 +4,6 @@ A time gap is a span of the log's time that no leader has observed. Gaps are rec
 cannot read. So the leader checks the gaps before it appends the step that accepts them.
 """
 
-from __future__ import annotations
-
 from cluster.proposals.chart_support import LeaderObjection, extract_cluster_commands
 from cluster.providers.time_observer import TimeObserver
 from swoosh.chart import Chart

@@ -4,8 +4,6 @@ The leader decides this on the state that precedes the heartbeat in the log, inc
 machine does not, because it must replay the heartbeats that earlier releases have let into the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swoosh.facts import HEARTBEAT_KIND, LeaseId

@@ -14,8 +14,6 @@ A *light* caller sends few proposals, and a *busy* caller many. Light callers ar
 still wait for the entry before theirs. So entries are kept short while there are light callers.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 

@@ -10,8 +10,6 @@ updated as entries are applied. ``default`` has no creator. Nodes that create pr
 only an admin can add nodes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -19,8 +19,6 @@ Items are served by rank (ranks.py), and an item is refused if its own wait woul
 while callers that send little are served as usual.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Sequence

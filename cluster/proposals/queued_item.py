@@ -1,7 +1,5 @@
 """Defines an item that waits in the leader's proposal queue. Its caller gets outcomes exactly once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

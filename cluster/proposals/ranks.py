@@ -7,8 +7,6 @@ one caller or from many. No item is overtaken for ever, because the rank of new 
 of one caller stay in order.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 import msgspec

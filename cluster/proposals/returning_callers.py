@@ -7,8 +7,6 @@ Only a *prompt* caller waits, or is waited for: one whose step came within a sho
 measured against how long an answer takes, so it fits any disk and network.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 

@@ -11,8 +11,6 @@ the request says only what kind of secret was found. The sender's rights are che
 could quarantine anybody's project.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, NamedTuple, Protocol

@@ -5,8 +5,6 @@ its time on repeats. The limit is what the node has recently finished within the
 own limits (wait_estimate.py) do not help here, since most of the waiting happens outside of them.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -10,8 +10,6 @@ against such a proposal even in its turn, and then keeps its place. Nothing here
 with empty lines.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field

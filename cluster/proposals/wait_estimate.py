@@ -2,8 +2,6 @@
 once.
 """
 
-from __future__ import annotations
-
 from cluster.runtime.clock import Clock
 from swoosh.outcome import Code, Unavailable, build_not_admitted_response
 

@@ -7,8 +7,6 @@ If DNS says that a name has no records, the agents at that name are dropped. If 
 were found before are kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -14,8 +14,6 @@ When the fact that records an agent is about to expire, it is renewed if the age
 must never keep anything that the next leader would miss: a new leader invites all agents again.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence

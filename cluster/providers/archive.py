@@ -2,8 +2,6 @@
 folder.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Iterator
 from pathlib import Path
 

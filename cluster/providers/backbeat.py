@@ -17,8 +17,6 @@ Without beats, the cluster has no open window. BACKBEAT's own SDK continues with
 window that only this cluster sees would be useless.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import Counter

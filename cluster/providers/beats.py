@@ -11,8 +11,6 @@ BACKBEAT's implementation notes differ from its schemas: the clock begins with U
 The module `backbeat` decides what to do with a message that is new, old or from another cluster.
 """
 
-from __future__ import annotations
-
 import math
 from datetime import UTC, datetime, timedelta
 from typing import Annotated, Any

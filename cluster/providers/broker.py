@@ -4,8 +4,6 @@ A connection is opened on request and never reopens by itself. The provider deci
 permitted, and what to do when the connection is lost. The implementation for NATS is in `cluster.providers.nats`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, Protocol
 

@@ -13,8 +13,6 @@ A missing answer means "unknown", and an answer outside the protocol is an error
 module must never decide to provision or revert something, because proposers sign those decisions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from functools import partial
 from typing import Any, Literal

@@ -12,8 +12,6 @@ election, so two leaders never seat a council twice. A guard checks the certific
 must never count a vote that it has not verified.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

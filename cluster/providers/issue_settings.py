@@ -1,7 +1,5 @@
 """Defines the `[issues]` table of `swoosh.toml`. See cluster/http/whoosh/webhooks.py for how issues become tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec.structs import replace

@@ -15,8 +15,6 @@ and at a time close to the node's time. The token is never stored: only its cont
 a fact, and a new leader continues from that fact.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator, Mapping
 from datetime import datetime

@@ -8,8 +8,6 @@ The file's signature shows who granted the license. The node's signature shows w
 the signer of the file is revoked, no new facts are made, and the last fact expires within the hour.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple

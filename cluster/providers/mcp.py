@@ -11,8 +11,6 @@ Any other server starts its dwell time again, so a change of leader can only len
 (no license, an open circuit breaker), nothing is recorded, and the fact expires.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -10,8 +10,6 @@ may be malformed. The result is a `McpServerInfo`, or an error that does not quo
 might repeat the token that was sent.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress

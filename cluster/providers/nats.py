@@ -13,8 +13,6 @@ This module uses private names of nats-py, so pyproject.toml excludes releases o
 differ.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import binascii

@@ -16,8 +16,6 @@ the sinks, but the erasure of a project does not.
 This module must never read uncommitted data, and never delay a proposal.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

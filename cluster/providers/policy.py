@@ -4,8 +4,6 @@ The fact lets every node and every auditor see which policy applies to requests,
 during a roll-out.
 """
 
-from __future__ import annotations
-
 from cluster.providers.provider import LeaderTermContext, describe_fact_refusal
 from cluster.shhh.scanner import Scanner
 

@@ -12,8 +12,6 @@ miss, or contact outside systems other than through `cluster.network.outbound`. 
 started again after a pause, and never stops the node.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -11,8 +11,6 @@ a project is left alone until it has enough expired data to fill one step, or un
 the retention period.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection, Generator, Iterable, Sequence
 from functools import partial

@@ -6,8 +6,6 @@ every agent. The file is not replicated, and no guard reads it. A role's descrip
 stored in the state, and takes precedence over the file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Annotated, Any, NamedTuple
 

@@ -5,8 +5,6 @@ For each record, a sink reports whether it was delivered. If it was not, the sin
 the license or the sink itself. A sink never retries and never sleeps, and leaves both to the outbox.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from http import HTTPStatus

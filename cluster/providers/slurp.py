@@ -3,8 +3,6 @@
 A record refers to artifacts, but never contains them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Any, ClassVar

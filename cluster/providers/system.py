@@ -5,8 +5,6 @@ class of the system's table, which validates the settings and creates the provid
 to the system.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple, Protocol

@@ -4,8 +4,6 @@ When a task fails, its error is recorded, and the pause before its next run doub
 time until it is due again. A task is never started again while it is still running.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Collection, Iterable

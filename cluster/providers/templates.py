@@ -6,8 +6,6 @@ table sends the whole record, with ``delivery`` beside its fields. A source that
 starts, so that the mistake is noticed before anything reaches the sink.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

@@ -7,8 +7,6 @@ observing if it becomes the leader. A process can vouch only for the time since 
 during which its machine has slept.
 """
 
-from __future__ import annotations
-
 from cluster.runtime.clock import Clock
 from cluster.storage.store import Store
 from swoosh import observed_time, wal

@@ -3,8 +3,6 @@
 Only a few idle projects are checked in each pass, so their number adds no cost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 

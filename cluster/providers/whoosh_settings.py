@@ -4,8 +4,6 @@ This module holds only the settings. http/access.py decides which callers are ac
 requests, and providers/agents.py asks agents to fill a council.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from string import ascii_letters, digits

@@ -1,7 +1,5 @@
 """Keeps the delays that a node has recently observed at its disk, its links and its processor."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence

@@ -9,8 +9,6 @@ The request is repeated with the same round, so that an agreement counts however
 lets the other go first, because two candidates would split the votes, and all the more often the slower they are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from enum import Enum, auto
 

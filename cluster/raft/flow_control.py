@@ -11,8 +11,6 @@ new entries follow without waiting, to a peer that has acknowledged the rest. Th
 Safety never depends on this module: it decides nothing about what counts as stored.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import accumulate
 from typing import NamedTuple

@@ -17,8 +17,6 @@ the leader next reports that the node is behind, and continues where it stopped 
 retention.py decides which nodes are behind.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import closing

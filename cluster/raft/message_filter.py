@@ -28,8 +28,6 @@ synced promise) to every message that makes one, and `seen` (the members' stores
 It stores nothing on disk and never calls the state machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NoReturn
 

@@ -8,8 +8,6 @@ import. A release that renames an attribute could otherwise switch off a safety 
 code path still calls pickle, the process ends instead of running code from outside.
 """
 
-from __future__ import annotations
-
 import _socket
 import socket
 from collections.abc import Callable

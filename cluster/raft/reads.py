@@ -12,8 +12,6 @@ index. Both then wait until the index is applied here, and the caller reads the 
 * No clock is trusted: there is no lease.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import itertools

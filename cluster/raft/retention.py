@@ -12,8 +12,6 @@ its leadership, because its peers then get their entries from the next leader.
 The journal makes the cut itself. This module neither reads nor writes snapshots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

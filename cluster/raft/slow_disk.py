@@ -14,8 +14,6 @@ Waiting messages belong to one link and are dropped when that link ends, because
 answered on the next link.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter, deque
 from collections.abc import Callable

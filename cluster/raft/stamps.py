@@ -5,8 +5,6 @@ jumped, or while a majority would refuse the stamp (skew.py measures that). An a
 and swoosh/log_time.py says which time the log uses in that case.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from cluster.common.durations import format_duration

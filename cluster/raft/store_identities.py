@@ -14,8 +14,6 @@ This module only records reports and answers questions, and never acts. journal.
 driver.py closes links and stops the node, and message_filter.py applies the answers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

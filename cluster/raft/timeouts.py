@@ -5,8 +5,6 @@ peer must write first. Each node has its own estimate, and nodes need not agree,
 (docs/decisions.md#timeouts).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

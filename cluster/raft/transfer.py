@@ -4,8 +4,6 @@ Nothing is appended during a transfer. Entries in flight are committed first. On
 log, it is asked to campaign, a single time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass

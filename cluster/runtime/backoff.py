@@ -1,7 +1,5 @@
 """Implements exponential backoff between attempts."""
 
-from __future__ import annotations
-
 
 def double_pause(previous: float, first: float, longest: float) -> float:
     """Return the pause that follows ``previous``, which is 0 after a success. This suits callers that keep it."""

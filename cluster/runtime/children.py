@@ -8,8 +8,6 @@ reach it.
 has died.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -7,8 +7,6 @@ Monotonic time (float seconds, arbitrary origin) measures durations and deadline
 the epoch, UTC) is only *proposed* to the log as a leader's timestamp, and compared between peers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import itertools

@@ -1,7 +1,5 @@
 """Writes files outside a node's store so that they survive a crash. Errors are raised; they never end the process."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Iterator

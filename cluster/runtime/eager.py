@@ -4,8 +4,6 @@ The HTTP fast path uses this module. A request then starts within the time slice
 sent as soon as its log entry is applied, before the leader stores the new state and makes the next entry.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from functools import partial

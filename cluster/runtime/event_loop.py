@@ -1,7 +1,5 @@
 """Provides a node's event loop, which is uvloop's with one correction. Importing this module needs uvloop."""
 
-from __future__ import annotations
-
 import socket
 from typing import Any
 

@@ -12,8 +12,6 @@ files have changed, and only a new process may use them.
 reads no environment variables. `cluster.config` arms the failpoint that SWOOSH_FAILPOINT names.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Locks files between processes. A lock ends with its process, even if that is killed."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import Iterator

@@ -7,8 +7,6 @@ A node reads its files before it opens its store, and watches them only afterwar
 the first poll always reloads them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from pathlib import Path
 

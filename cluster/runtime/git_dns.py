@@ -3,8 +3,6 @@
 Each git command is a new process, so only this process can remember an address. SSH and Git LFS cannot be given one.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from urllib.parse import urlsplit

@@ -3,8 +3,6 @@
 The priority is lowered before the module is imported, because imports often take longer than the work itself.
 """
 
-from __future__ import annotations
-
 import runpy
 import sys
 

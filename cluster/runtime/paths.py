@@ -5,8 +5,6 @@ A caller would then create the file anew, or delete what depends on it. These fu
 unreadable file is as good as none, use ``os.path``.
 """
 
-from __future__ import annotations
-
 import errno
 import stat
 from collections.abc import Callable

@@ -4,8 +4,6 @@ All other code receives an `Entropy`, so that a seed replays a simulated run exa
 what the replicated machine does. They only spread timers, name requests and make nonces, which are then recorded.
 """
 
-from __future__ import annotations
-
 import random
 import secrets
 import uuid

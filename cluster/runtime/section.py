@@ -1,7 +1,5 @@
 """Provides the building blocks of the configuration file: tables, bounds of values, and keys that name files."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Annotated, Any, TypeVar

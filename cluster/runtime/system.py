@@ -5,8 +5,6 @@ users. The code for macOS also runs on Linux, which is how it is tested. psutil 
 are used, because every command loads this module.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import mmap

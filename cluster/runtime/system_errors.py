@@ -1,7 +1,5 @@
 """Names the operating system's errors in events. Those names are fixed texts, so they never quote a project."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

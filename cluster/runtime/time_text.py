@@ -1,7 +1,5 @@
 """Reads a time in every form in which SWOOSH prints one, so that any printed time can be pasted into any option."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Runs several concurrent parts of a program, and ends all of them when one part ends."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Collection
 from typing import Any

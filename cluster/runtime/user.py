@@ -3,8 +3,6 @@
 A user in a container or under systemd may have neither, and then the standard library raises an error.
 """
 
-from __future__ import annotations
-
 import getpass
 import os
 from pathlib import Path

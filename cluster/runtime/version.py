@@ -1,7 +1,5 @@
 """Reads the version of the installed SWOOSH."""
 
-from __future__ import annotations
-
 from importlib.metadata import PackageNotFoundError, version
 
 try:

@@ -5,8 +5,6 @@ ends. A shell is used because it starts in a millisecond. Only when the pipe clo
 this module as a program.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

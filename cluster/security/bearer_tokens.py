@@ -12,8 +12,6 @@ only choose among the keys. The token's times are checked here, by the node's cl
 error message.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Mapping
 from types import MappingProxyType

@@ -7,8 +7,6 @@ A node starts even with an expired certificate, and only warns, because the othe
 refuse its certificate. But the node never replaces the certificate in use with a certificate that is not valid now.
 """
 
-from __future__ import annotations
-
 import ssl
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

@@ -4,8 +4,6 @@ permissions.py decides what a caller may do. Only a token's signature is cached.
 node's configuration are consulted each time, so a withdrawn credential is refused at once. No message quotes a token.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

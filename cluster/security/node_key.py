@@ -1,7 +1,5 @@
 """Defines the node's own signing key, with which it signs its observations and the proposals that follow from facts."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey

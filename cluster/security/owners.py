@@ -6,8 +6,6 @@ A file that root creates for a node gets the node's user as its owner. If the pr
 message names the file's owner and the command that changes it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

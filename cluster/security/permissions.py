@@ -5,8 +5,6 @@ elsewhere, in the statechart. A denial depends on the caller and the request alo
 exists.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum, auto

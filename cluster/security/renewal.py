@@ -7,8 +7,6 @@ certificate and its key, so files that do not match are read again later.
 A certificate that the other members would refuse is not loaded, and the node warns until it is replaced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

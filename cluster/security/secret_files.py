@@ -13,8 +13,6 @@ An error must never contain a secret or a part of one. It names the file by its 
 The configuration file holds no secrets and is not encrypted, so it can be read, compared and kept in version control.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Sequence

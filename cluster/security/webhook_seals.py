@@ -4,8 +4,6 @@ The webhook's timestamp is not checked. A repeated delivery gets the same respon
 has no effect.
 """
 
-from __future__ import annotations
-
 import hmac
 from abc import ABC, abstractmethod
 from base64 import b64decode, b64encode

@@ -11,8 +11,6 @@ Groups, alternatives, look-around, back-references and unbounded counts (`*`, `+
 text take minutes, and a scan must not rely on a thread or a timeout.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

@@ -6,8 +6,6 @@ redacted or quarantined. The first matching line decides, and the built-in lines
 that no line matches is refused as a mistake, so that nothing passes because somebody forgot it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import StrEnum
 from typing import Annotated, Any

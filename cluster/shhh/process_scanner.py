@@ -4,8 +4,6 @@ Nearly every text that leaves an agent's machine is scanned. With one scanner fo
 another policy than the cluster's. Until the cluster has responded, the built-in policy applies.
 """
 
-from __future__ import annotations
-
 from cluster.shhh.policy import BUILT_IN, decode_policy
 from cluster.shhh.scanner import Scanner
 from swoosh.client import Client, ClientError

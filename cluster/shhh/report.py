@@ -6,8 +6,6 @@ A guard decides by a finding's severity, because the policy itself is not in the
 it is `quarantine` if the policy quarantines the finding, and otherwise at most medium.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

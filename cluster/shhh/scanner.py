@@ -8,8 +8,6 @@ node.
 A secret that was found must never leave this module.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ checkouts of the same content give the same findings. Git's own folder is skippe
 Latin-1, in which an ASCII secret is unchanged.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat

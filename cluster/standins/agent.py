@@ -9,8 +9,6 @@ They use only the published formats of WHOOSH, and nothing specific to SWOOSH. S
 whatever they can. If the coordinator lists the open roles in ``metadata``, they claim only these.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence

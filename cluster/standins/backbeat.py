@@ -9,8 +9,6 @@ Reverb reports each bar at the next downbeat, with the number of agents whose st
 The tempo changes by at most a tenth at a time, as BACKBEAT's tempo guide requires. No node uses this module.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import json

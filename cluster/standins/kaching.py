@@ -7,8 +7,6 @@ it runs. Nodes cannot tell it from a real authority.
 It must never protect a real license, because anyone who can reach its port can change its responses.
 """
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64encode
 from hmac import compare_digest
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs the simulators that serve HTTP, and gives them a route that changes their behaviour."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Awaitable

@@ -9,8 +9,6 @@ process, because the failure says nothing about the node's own store.
 A thread does the disk work and touches only this file. `MemoryLineAppender` does the same in memory, without a thread.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import suppress

@@ -15,8 +15,6 @@ other: each archives from the oldest record that the nodes still have, and reade
 A restored cluster has another id, and so never overwrites what the earlier one did after the backup.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import re

@@ -10,8 +10,6 @@ A file appears under its name once all of it is on disk and was read again. This
 a backup.
 """
 
-from __future__ import annotations
-
 import gzip
 import os
 import tarfile

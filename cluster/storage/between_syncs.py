@@ -4,8 +4,6 @@ Nothing else may write while the journal is being synced, and a busy node begins
 has ended. So background work must never wait for a quiet moment. It passes a short job to `Raft.run_between_syncs`.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ id, keys and certificates, and different logs. So every store keeps its bootstra
 hashes are equal. A cluster whose stores `swoosh init` has made has no bootstrap.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.storage import layout

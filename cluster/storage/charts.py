@@ -1,7 +1,5 @@
 """Loads the statecharts that are packaged with this build."""
 
-from __future__ import annotations
-
 from importlib.resources import files
 from pathlib import Path
 

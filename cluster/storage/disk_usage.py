@@ -5,8 +5,6 @@ the sizes of files and never touches the store. A snapshot consists mostly of ha
 each file counts once: for the store while it uses the file, and for the snapshots afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import suppress

@@ -7,8 +7,6 @@ stores never recycle logs, so every such record is damaged. This module gives ea
 knows to be invalid, and RocksDB then treats it like any other damaged record.
 """
 
-from __future__ import annotations
-
 import mmap
 from collections.abc import Iterator
 from contextlib import suppress

@@ -18,8 +18,6 @@ erasure. A backup has a copy of them, and so does the cluster that is restored f
 entries.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import gzip

@@ -36,8 +36,6 @@ are in the order of their ids. `Store` writes all of this, except LOG and META's
 This module must never read or write data: it only converts names to keys and back.
 """
 
-from __future__ import annotations
-
 import struct
 
 from cluster.storage.kv import ColumnFamily

@@ -6,8 +6,6 @@ which it always recovers. Table files never change, and the MANIFEST and the wri
 is deleted before the MANIFEST records that, so the capture is complete if the MANIFEST has stayed the same meanwhile.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from contextlib import suppress

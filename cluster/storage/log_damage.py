@@ -14,8 +14,6 @@ Column families are flushed one by one, and RocksDB syncs a log before it flushe
 record too. Cutting a log before the writes that a table holds would leave some column families ahead of the others.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import struct

@@ -4,8 +4,6 @@ Both kinds of file consist of blocks of 32 KiB. A record that does not fit into 
 each fragment has a header with a checksum. RocksDB itself stops at the first bad fragment. This module never writes.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

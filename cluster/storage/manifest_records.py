@@ -3,8 +3,6 @@
 Each record of that file is a list of fields that begin with a tag (db/version_edit.cc). This module never writes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

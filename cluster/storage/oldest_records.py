@@ -4,8 +4,6 @@ The project's hash chains must stay verifiable after a removal. So for each reco
 from which the chains continue if all records up to that one are removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@
 queues a proposal or applies an entry. Nothing but the node's responsiveness may depend on that.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack

@@ -5,8 +5,6 @@ Nothing here is stored, so it cannot disagree with the state after a crash or an
 every project that was asked for, so it must be small, and must not hold tasks or their text.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from typing import Any
 

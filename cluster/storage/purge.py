@@ -13,8 +13,6 @@ repeated.
 `MemoryErasurePurger` is the version for tests and the simulator. A store in memory keeps no deleted rows.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import re

@@ -5,8 +5,6 @@ list is no part of an offer or a backup, which carry the same digests in their o
 0.13.0 have no list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path

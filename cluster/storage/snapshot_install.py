@@ -16,8 +16,6 @@ This module does not read the content of a store, and does not decide whether an
 is sent as one file.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shutil

@@ -4,8 +4,6 @@ A lent snapshot is kept until its borrower has been silent for a while: `Snapsho
 one. Nothing is copied or held in memory, and this module does not decide which peer should install what.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

@@ -17,8 +17,6 @@ A snapshot that a peer (snapshot_server.py) or a check needs is kept until they 
 damaged snapshot is replaced, and stops the node only if the store shares the damaged file.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, suppress

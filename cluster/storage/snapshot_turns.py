@@ -7,8 +7,6 @@ snapshots of each owner enclose its section, and together the members replay eve
 A member that was down replays what it missed when it has caught up. It cannot if it had to fetch a peer's snapshot.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 LOG_SECTION_ENTRIES = 10_000

@@ -5,8 +5,6 @@ checkpoint stay the same while the store goes on. A snapshot is complete once ``
 without it was interrupted, and is removed. snapshot_taker.py decides when snapshots are taken and removed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -11,8 +11,6 @@ write. An old witness is harmless, it only proves less. It must never be ahead o
 store's sync has returned.
 """
 
-from __future__ import annotations
-
 import os
 import struct
 import threading

@@ -12,8 +12,6 @@ if the loop is blocked.
 virtual time, whose syncs take a configured time or hang.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

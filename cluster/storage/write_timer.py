@@ -1,7 +1,5 @@
 """Remembers how long the writes to a store take, so that a frozen process can tell whether it waited for its disk."""
 
-from __future__ import annotations
-
 from cluster.runtime.clock import SystemClock
 
 LONG_WRITE_SECONDS = 1.0

@@ -6,8 +6,6 @@ disk. Signatures, keys and tokens are never logged. Values under such names are 
 everything that the policy recognises as a secret, wherever it is.
 """
 
-from __future__ import annotations
-
 import atexit
 import json
 import logging

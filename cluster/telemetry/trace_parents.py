@@ -4,8 +4,6 @@ The header is in no log entry and no record. Only the node that received a propo
 So a record has none if it is delivered by another leader, after a restart, or behind a long backlog.
 """
 
-from __future__ import annotations
-
 import re
 from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Mapping

@@ -11,8 +11,6 @@ the library sends them. If the collector is slow or unreachable, spans are dropp
 one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections import OrderedDict

@@ -4,8 +4,6 @@ A panel is a title, a unit and its expressions, each with the legend of its line
 list. Every node counts what it applies, so such counters take the maximum over the nodes, never the sum.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any, NamedTuple

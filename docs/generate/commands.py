@@ -1,7 +1,5 @@
 """Generates the reference of commands, from the texts that `--help` prints."""
 
-from __future__ import annotations
-
 import inspect
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator

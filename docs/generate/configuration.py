@@ -1,7 +1,5 @@
 """Generates the reference of swoosh.toml, from the structs that a node decodes it into."""
 
-from __future__ import annotations
-
 from cluster.config import ConfigKey, list_config_tables
 from docs.generate.docstrings import read_field_descriptions, read_summary
 from docs.generate.markdown import render_page

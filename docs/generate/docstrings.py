@@ -1,7 +1,5 @@
 """Reads the docstrings and comments that describe classes, fields and the members of enums."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

@@ -1,7 +1,5 @@
 """Generates the reference of package managers and build tools, from the table of ecosystems."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from cluster.agents.policy.ecosystems.table import ECOSYSTEMS, LANGUAGES

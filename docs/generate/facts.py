@@ -1,7 +1,5 @@
 """Generates the reference of facts, from the structs in swoosh/facts.py."""
 
-from __future__ import annotations
-
 from docs.generate.fields import format_description, render_fields
 from docs.generate.markdown import render_page
 from docs.generate.schemas import build_schemas, to_pascal_case

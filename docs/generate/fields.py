@@ -1,7 +1,5 @@
 """Lists the fields of a generated schema for the reference, and generates the page of types."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from docs.generate.markdown import anchor, escape_plain_text, format_code_list, link_manual_paths, render_page

@@ -1,7 +1,5 @@
 """Lists the generated files, and writes them."""
 
-from __future__ import annotations
-
 import sys
 
 from cluster.cli.develop.graphviz import GraphvizError, convert_dot_to_svg

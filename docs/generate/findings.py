@@ -1,7 +1,5 @@
 """Generates the reference of findings and test runs, from their enums and from the wording that reports use."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from cluster.agents.policy.submissions import findings

@@ -1,7 +1,5 @@
 """Generates the reference of limits: all of swoosh/limits.py, and the others that users notice."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Iterable, Iterator

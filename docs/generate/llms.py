@@ -1,7 +1,5 @@
 """Generates llms.txt, the contents of the manual for programs."""
 
-from __future__ import annotations
-
 import re
 
 from docs.generate.paths import DOCS

@@ -1,7 +1,5 @@
 """Writes the Markdown that the generated pages share."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

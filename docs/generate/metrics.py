@@ -1,7 +1,5 @@
 """Generates the reference of metrics, from what the collectors of an example node export."""
 
-from __future__ import annotations
-
 from typing import Any, get_type_hints
 
 from prometheus_client.parser import text_string_to_metric_families

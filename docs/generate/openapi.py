@@ -1,7 +1,5 @@
 """Completes docs/openapi.yaml with the generated schemas, and converts it to the JSON that nodes serve."""
 
-from __future__ import annotations
-
 import json
 import re
 from functools import partial

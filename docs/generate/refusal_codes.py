@@ -1,7 +1,5 @@
 """Generates the reference of refusal codes, from their HTTP statuses and the advice that nodes send with them."""
 
-from __future__ import annotations
-
 from cluster.http.responses import STATUS
 from docs.generate.markdown import anchor, escape_plain_text, render_page
 from swoosh.outcome import ADVICE, Code

@@ -1,7 +1,5 @@
 """Generates the reference of HTTP routes from docs/openapi.yaml, which tests compare with what nodes serve."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from functools import reduce

@@ -4,8 +4,6 @@ A field's description is the docstring below it. A default is named there too, b
 field with the keyword `default` for one that is always present.
 """
 
-from __future__ import annotations
-
 import re
 import typing
 from functools import cache

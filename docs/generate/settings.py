@@ -1,7 +1,5 @@
 """Generates the reference of the replicated settings, from swoosh/settings.py."""
 
-from __future__ import annotations
-
 import json
 import re
 

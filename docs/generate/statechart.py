@@ -1,7 +1,5 @@
 """Generates the reference of the statechart, from statechart.yaml and the docstrings of guards and regions."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

@@ -6,8 +6,6 @@ added to the body. Values that the caller has set and signed bodies are never ch
 left as it is, and the node will report what is wrong with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ So a read is linearizable like any other, and a missed event does no harm. A ver
 which is the same on every node. A node that does not know the version sends the whole board.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

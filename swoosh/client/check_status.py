@@ -1,7 +1,5 @@
 """Determines whether a merged task has passed a check. The page and `swoosh report` both use it."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from swoosh.state import BoardTask, PullState

@@ -5,8 +5,6 @@ loop's threads nor the program's exit. It goes on when its callers give up, and 
 The whole process shares the answers, and runs at most one lookup for a name at a time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -5,8 +5,6 @@ takes long is accompanied by probes, which any running node answers at once. All
 While responses are slow, probes begin later and may take longer, so that a slow node is neither burdened nor left.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable

@@ -8,8 +8,6 @@ SubjectPublicKeyInfo, as in RFC 7469, in base64url without padding.
 The key is compared during the handshake, so a server with another key receives no byte of a request.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import ssl

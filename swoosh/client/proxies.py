@@ -5,8 +5,6 @@ is reached through a proxy only if a setting of its own says so. A proxy's URL m
 Loading urllib.request would slow down every command, so it is imported only where it is used.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from contextlib import suppress

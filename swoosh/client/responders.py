@@ -4,8 +4,6 @@ A response that comes from no node says nothing about the cluster, whatever its 
 with 404 while a service has no task. So such a response is never parsed as the result of a read or a write.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from http import HTTPStatus
 

@@ -5,8 +5,6 @@ timeout, a lost connection and a proxy's 502 or 504 all mean "unknown", not "fai
 in client.py and shim.py.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from enum import Enum, auto

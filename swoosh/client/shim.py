@@ -16,8 +16,6 @@ WHOOSH's routes it returns any server's response, which may be WHOOSH's own.
 For callers that cannot be changed, `swoosh shim` does the same as a proxy (cluster/http/legacy_proxy.py).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from http import HTTPStatus

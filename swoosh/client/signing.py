@@ -4,8 +4,6 @@ Keys are Ed25519, stored as PKCS #8 PEM without a passphrase. swoosh/signing.py 
 this module must never build a preimage of its own. Programs that only read never load the library cryptography.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

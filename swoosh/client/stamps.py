@@ -5,8 +5,6 @@ ahead of the cluster's clock, the cluster refuses the stamps. The refusal then g
 response has a ``Date`` header. The time in that header is up to a second old, which does no harm.
 """
 
-from __future__ import annotations
-
 from email.utils import parsedate_to_datetime
 
 from swoosh import hlc

@@ -7,8 +7,6 @@ One thread runs an event loop for ``Client``, and each method waits for its resu
 it, even one that already runs a loop, as in a notebook. A forked process gets a thread of its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import os

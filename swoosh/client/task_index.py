@@ -4,8 +4,6 @@ An index is immutable. ``with_changes`` builds the next one: it examines only th
 and shares all unchanged lists.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

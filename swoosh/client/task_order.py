@@ -7,8 +7,6 @@
 Computing this examines every unfinished task, so an index caches the result until a change can affect it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from itertools import chain

@@ -9,8 +9,6 @@ Every call is one signed step and returns its outcome; a refusal says what to do
 call with its ``idem_key``.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, Self
 

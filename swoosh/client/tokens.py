@@ -4,8 +4,6 @@ No token is made until a node asks for one, so a cluster with open reads costs n
 clock, because the caller's may be wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import NamedTuple
 

@@ -7,8 +7,6 @@ must distinguish a request that was certainly not sent (``RequestNotSent``) from
 Programs that only need the SDK's types should not wait for aiohttp to load, so it is imported where it is used.
 """
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import os

@@ -3,8 +3,6 @@
 A node cannot know whether what it sent was stored and passed its check, so the program that saved it says so.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

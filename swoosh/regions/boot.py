@@ -4,8 +4,6 @@ license.py has the guards that check the license, and this file has what the pro
 is granted a license only once. Later changes of the license affect only the region ``license``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

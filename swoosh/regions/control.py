@@ -5,8 +5,6 @@ phases, so there is no earlier phase to restore afterwards. Only the region that
 holds stay in force.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -11,8 +11,6 @@ taken a role therefore cannot claim that role again until there is a re-election
 The pinned tools belong to the project's work and not to the members, so an election leaves them as they are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Annotated, Any, NamedTuple, Protocol
 

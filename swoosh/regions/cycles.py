@@ -8,8 +8,6 @@ A phase may end at its deadline, when it no longer waits for anything that is ce
 other work. The driver that proposes the transitions may choose to wait longer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any
 

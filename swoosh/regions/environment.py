@@ -14,8 +14,6 @@ A project may also need no assets: then nothing is allocated, and its environmen
 Health facts take an environment out of service and put it back. What an operator took out, only an operator puts back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any, NamedTuple
 

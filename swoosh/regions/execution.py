@@ -8,8 +8,6 @@ Each task is reviewed separately; ``swoosh.council_review`` says whose verdicts 
 finished tasks move to the region ``results``. A council that works on the board has the steps of ``cycles`` instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

@@ -4,8 +4,6 @@ A version is pinned by its hash. It stays readable while the next one, the ``can
 running plan never changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

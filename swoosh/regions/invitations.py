@@ -8,8 +8,6 @@ Each key that is registered here records in ``registered_by`` which key has regi
 that key, unless it is an invitation that has been used. Only an admin can give it the role admin.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Annotated, Any, Protocol
 

@@ -6,8 +6,6 @@ the newest fact says denied or suspended; this stays in force until a newer fact
 another region.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ TERMINATED is final and closes every gate. Three transitions lead there. They ha
 all record the same data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

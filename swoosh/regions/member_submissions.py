@@ -3,8 +3,6 @@
 WHOOSH's agents know no phases, and may send a result only once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

@@ -5,8 +5,6 @@ replicated state. So the leader itself checks that the next members are ready, b
 (cluster/node/change_readiness.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Annotated, Any
 

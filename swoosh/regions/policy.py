@@ -9,8 +9,6 @@ A finding is stored as its rule, its location and the hash of the value, so a se
 update computes its target phase: it releases the project if the new policy forbids none of the recorded findings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, Any, Protocol
 

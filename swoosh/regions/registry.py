@@ -4,8 +4,6 @@ They are ordinary proposals: signed, ordered, idempotent and recorded. Their eff
 ``@cluster``. They affect projects because the guards of a project read the registry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any, Protocol
 

@@ -4,8 +4,6 @@ The region ``execution`` moves these tasks into the region ``results`` when thei
 afterwards, so only their count remains after the removal, unlike with the tasks of a board.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

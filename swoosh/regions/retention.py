@@ -5,8 +5,6 @@ has found. The guards check that proposal against the retention policy: the remo
 enough, and archived if the policy requires that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

@@ -1,7 +1,5 @@
 """Defines the base classes of all regions, and of the values inside them."""
 
-from __future__ import annotations
-
 import msgspec
 
 

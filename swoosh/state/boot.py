@@ -1,7 +1,5 @@
 """The region ``boot`` records the license check at the start of a project."""
 
-from __future__ import annotations
-
 from msgspec import field
 
 from swoosh.state.base import StateRegion

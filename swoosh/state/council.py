@@ -1,7 +1,5 @@
 """The region ``council`` has the roles of a council, the claims to them, and its certified members."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swoosh.state.base import StateRegion, StateValue

@@ -1,7 +1,5 @@
 """The region ``environment`` has a project's assets in outside systems."""
 
-from __future__ import annotations
-
 import msgspec
 from msgspec import field
 

@@ -1,7 +1,5 @@
 """The region ``execution`` has the current plan of a council, with its tasks and submissions."""
 
-from __future__ import annotations
-
 import msgspec
 from msgspec import field
 

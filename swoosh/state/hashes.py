@@ -6,8 +6,6 @@ the regions that it has changed. The hash of a region covers only the root of ea
 The names that are hashed are those that are served over HTTP, so a reader can recompute a hash from a response.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

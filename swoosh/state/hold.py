@@ -3,8 +3,6 @@
 A hold is derived from the phases of three regions, and is not stored. Nodes send it with each read of the board.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from swoosh.state.project import ProjectRegions

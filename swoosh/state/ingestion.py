@@ -1,7 +1,5 @@
 """The region ``ingestion`` has the versions of a project's content."""
 
-from __future__ import annotations
-
 from msgspec import UNSET, UnsetType
 
 from swoosh.state.base import StateRegion, StateValue

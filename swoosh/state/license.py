@@ -1,7 +1,5 @@
 """The region ``license`` says whether a project is licensed to work."""
 
-from __future__ import annotations
-
 from swoosh.state.base import StateRegion
 
 

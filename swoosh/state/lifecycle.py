@@ -1,7 +1,5 @@
 """The regions ``meta`` and ``lifecycle`` say what a project is for, and which stage it is in."""
 
-from __future__ import annotations
-
 from msgspec import UNSET, UnsetType, field
 
 from swoosh.state.base import StateRegion

@@ -1,7 +1,5 @@
 """The region ``members`` of ``@cluster`` has the voting nodes, and any change to them that is in progress."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swoosh.state.base import StateRegion, StateValue

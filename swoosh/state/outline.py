@@ -4,8 +4,6 @@ The tasks of an *outline* stay in the store, and are read on demand. It serves s
 or tasks of many projects. Its tasks are valid only until the project changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator, Mapping
 from enum import IntEnum
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The regions ``pause`` and ``recovery`` put a project on hold."""
 
-from __future__ import annotations
-
 from msgspec import field
 
 from swoosh.state.base import StateRegion

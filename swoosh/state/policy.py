@@ -1,7 +1,5 @@
 """The region ``policy`` says whether a project is in quarantine, and why."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swoosh.state.base import StateRegion, StateValue

@@ -1,7 +1,5 @@
 """A ``Project`` is the whole state of one project, or of ``@cluster``: its regions and their hashes."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 
 import msgspec

@@ -1,7 +1,5 @@
 """Defines the regions of ``@cluster``, except ``members``. Together they are the registry, which all projects share."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

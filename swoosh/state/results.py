@@ -1,7 +1,5 @@
 """The region ``results`` keeps the finished tasks of a council's earlier plans."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from msgspec import UNSET, UnsetType, field

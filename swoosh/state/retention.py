@@ -1,7 +1,5 @@
 """The region ``retention`` says how long a project's data stays on the nodes, and what has been removed."""
 
-from __future__ import annotations
-
 import msgspec
 from msgspec import field
 

@@ -1,7 +1,5 @@
 """Writes a region as JSON for a response, in pieces, so that a large one does not block the server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 from typing import Any

@@ -3,8 +3,6 @@
 They are derived from the classes once, at import.
 """
 
-from __future__ import annotations
-
 import typing
 from collections.abc import Iterator
 from typing import Any

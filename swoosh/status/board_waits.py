@@ -5,8 +5,6 @@ of the metrics. So tasks that must have the same wait form a group: the board's 
 one of them is looked at.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping

@@ -3,8 +3,6 @@
 `GET /council/tasks` serves these rows to the page and the commands. No rule reads them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import StrEnum
 

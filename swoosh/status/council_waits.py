@@ -4,8 +4,6 @@ which command a person can run.
 The project's status, the page and the report all show these descriptions. No statechart rule reads them.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

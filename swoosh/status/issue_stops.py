@@ -5,8 +5,6 @@ Drivers store a stop as a note among the handled events of the task or of its br
 save their work and give their tasks back, and no attempt fails. No statechart rule reads a note.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Protocol

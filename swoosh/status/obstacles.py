@@ -3,8 +3,6 @@
 It is derived from the committed state and the time, and no statechart rule reads it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec.structs import replace

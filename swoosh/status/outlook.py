@@ -4,8 +4,6 @@ Nobody has proposed these transitions yet, so their signer and inputs are unknow
 evaluated as the reducer would evaluate them now. For the other guards, the result says what they depend on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 

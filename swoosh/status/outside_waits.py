@@ -1,7 +1,5 @@
 """Describes what a project awaits from outside the cluster: its members' presence, its assets, and their health."""
 
-from __future__ import annotations
-
 import shlex
 
 from swoosh import quorum

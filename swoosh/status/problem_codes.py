@@ -4,8 +4,6 @@ A new kind takes one row of ``ProblemCode``, and the line that raises its ``Prob
 labels identify the notifications and comments that were sent. So never change either of them in a released row.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import NamedTuple, Self
 

@@ -4,8 +4,6 @@ The stored and served types are released, so a problem is converted only where i
 uses this module.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import msgspec

@@ -5,8 +5,6 @@ The list of projects, the health report, the page and the commands all show this
 committed state and the time, and no statechart rule reads it.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from typing import Any

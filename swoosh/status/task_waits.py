@@ -5,8 +5,6 @@ all call ``find_task_wait``. The result is derived from the committed state and 
 it. In which order agents take the tasks that wait for them is the business of the scheduler and of a council's cycle.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from enum import Enum
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Defines the values that describe what a project waits for, who must act, and which command a person can run."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Two agents of one machine never have the same name at the same time."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The load program: it reads both kinds of answers, counts what was completed in time, and compares systems."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import math

@@ -3,8 +3,6 @@
 On small random histories, its result is compared with an exhaustive search for a valid order.
 """
 
-from __future__ import annotations
-
 import random
 import subprocess
 from collections.abc import Callable, Iterable

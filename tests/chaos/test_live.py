@@ -1,8 +1,6 @@
 """The parts of a chaos run, tested without nodes: plans, cut links, proxies, the history on disk, verdicts, the
 report."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

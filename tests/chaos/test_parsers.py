@@ -1,7 +1,5 @@
 """No parser of ours fails on damaged input: it returns a value or refuses in its own words. `make fuzz` goes on."""
 
-from __future__ import annotations
-
 import random
 from itertools import islice
 

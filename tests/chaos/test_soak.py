@@ -1,7 +1,5 @@
 """The judges of a soak: each promise burns when it is broken, and what grows is named. And what it tells meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import io

@@ -1,7 +1,5 @@
 """A terminal, and the node that its commands use."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A command that gets no answer to its question names --yes."""
 
-from __future__ import annotations
-
 import click
 import pytest
 from click.testing import CliRunner

@@ -1,7 +1,5 @@
 """What holds for all commands: each help text shows an example that works, and an option has one meaning."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

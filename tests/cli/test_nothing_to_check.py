@@ -1,7 +1,5 @@
 """A check that has nothing to check says so and fails; others say how much they have seen."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What one command prints, another takes."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Commands that are refused before a node is asked, each with its exit code and the reason."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The values added to a request, their places, and that nothing else changes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

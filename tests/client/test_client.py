@@ -1,7 +1,5 @@
 """The three outcomes of a proposal, and the retries, stamps and signatures of the SDK."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -4,8 +4,6 @@ The general rules are tested on a model of a cluster behind a bad network; the m
 aiohttp's client.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Mapping

@@ -4,8 +4,6 @@ A model of the cluster judges requests as the reducer does (key, then head, then
 facts). The network loses requests, loses answers, and delivers requests late, after later attempts.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A caller whose clock is wrong: each kind of signed request gets through, and a useless correction is not repeated."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Programs without asyncio, programs that start several loops, and what a wrong call raises."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

@@ -1,7 +1,5 @@
 """The real transport on real sockets: it distinguishes requests that were not sent from those that may have arrived."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Addresses: what the lenient and the two strict grammars accept, and that SWOOSH writes the ``go`` grammar."""
 
-from __future__ import annotations
-
 import string
 from contextlib import suppress
 

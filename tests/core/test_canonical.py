@@ -1,7 +1,5 @@
 """The encoder writes RFC 8785 to the byte, and the parser refuses input that it would have to change."""
 
-from __future__ import annotations
-
 import json
 import unicodedata
 from typing import Any

@@ -1,7 +1,5 @@
 """The chart matches the brief's drawing and the registered functions, and broken charts are refused with a reason."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import deepcopy
 from typing import Any

@@ -1,7 +1,5 @@
 """The list of differences between two states."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

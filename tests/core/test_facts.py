@@ -1,7 +1,5 @@
 """The form of a fact's body, and the limits of the board."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

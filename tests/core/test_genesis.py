@@ -1,7 +1,5 @@
 """The genesis: one document gives the cluster id, and the same first state on every node."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Hashes and principals: many spellings are read, one is written, and kinds never mix."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 
 import pytest

@@ -1,7 +1,5 @@
 """Hybrid logical clock values: read in two spellings, written in one, compared as numbers, merged forward only."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

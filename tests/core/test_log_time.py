@@ -1,7 +1,5 @@
 """How an admin accepts the clocks, by the chart in force."""
 
-from __future__ import annotations
-
 from chaos.workload.solo import Solo, the_chart
 from cluster.config import packaged_chart
 from swoosh import log_time

@@ -1,7 +1,5 @@
 """The map with a root hash: its entries, its hash, and the changes between two maps."""
 
-from __future__ import annotations
-
 import json
 from hashlib import sha256
 from typing import Any

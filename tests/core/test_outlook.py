@@ -1,7 +1,5 @@
 """The outlook agrees with the reducer: what it shows as open can be accepted, and what it shows as closed cannot."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

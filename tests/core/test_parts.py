@@ -1,7 +1,5 @@
 """A step holds while the part of the project that its caller looked at is unchanged, whatever else happens."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any
 

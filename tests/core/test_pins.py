@@ -1,7 +1,5 @@
 """A pin is a version or a range, a hash of tools, or both; it accepts or refuses every version text."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Every spelling of a key gives the same principal, and other text is not taken for a key."""
 
-from __future__ import annotations
-
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from hypothesis import given

@@ -1,7 +1,5 @@
 """The records of decisions: log entries, WAL records, Decision Records, rows. They are read back as written."""
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 from typing import Any

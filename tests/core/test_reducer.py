@@ -1,7 +1,5 @@
 """The reducer returns the same outcome on every node for any input, and a refusal changes nothing."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Any

@@ -4,8 +4,6 @@ If you change the printed text on purpose, run `make scenarios`, and read and un
 commit it. scenario.py explains the language of the stories.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from functools import cache

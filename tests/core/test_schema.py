@@ -1,7 +1,5 @@
 """A member that a later chart adds to the state changes no hash while it is unset."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

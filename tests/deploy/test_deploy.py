@@ -4,8 +4,6 @@
 nothing is started, so errors that only show at run time are not found.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

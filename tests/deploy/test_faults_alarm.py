@@ -1,7 +1,5 @@
 """Faults that need no real processes alarm: nodes on virtual time suffer them, and Prometheus judges their metrics."""
 
-from __future__ import annotations
-
 import json
 import math
 import subprocess

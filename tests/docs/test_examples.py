@@ -1,7 +1,5 @@
 """The examples in the docs are valid policies, configurations and programs."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from typing import Any

@@ -1,7 +1,5 @@
 """The script of docs/reference/hashes.md finds the hash of what `GET /state` serves, and needs nothing else."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

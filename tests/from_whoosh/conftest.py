@@ -1,7 +1,5 @@
 """The plugin on a test node; and the simulated WHOOSH beside a comparison, on a clock that only the test moves."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
 from urllib.parse import unquote

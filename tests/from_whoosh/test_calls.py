@@ -1,7 +1,5 @@
 """The count of calls from which rates and times are taken."""
 
-from __future__ import annotations
-
 from cluster.from_whoosh.calls import LATENCY_BUCKETS_MS, WhooshCallStats
 
 

@@ -1,7 +1,5 @@
 """Shadow projects beside the simulated WHOOSH: agreement where there is some, and each planted difference."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

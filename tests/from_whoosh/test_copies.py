@@ -1,7 +1,5 @@
 """What the copies of WHOOSH's requests stand for."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

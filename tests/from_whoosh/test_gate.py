@@ -1,7 +1,5 @@
 """When a part may be switched to SWOOSH."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Captures are compared byte for byte, and a mask hides exactly what it lists."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

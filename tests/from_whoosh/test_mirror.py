@@ -1,7 +1,5 @@
 """The routes of the comparison with WHOOSH: copies come in, the record goes out, and no copy ever waits."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

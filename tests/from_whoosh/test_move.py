@@ -1,7 +1,5 @@
 """`swoosh golden`, `swoosh shadow replay` and `swoosh whoosh` with the simulated WHOOSH."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

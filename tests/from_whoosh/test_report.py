@@ -1,7 +1,5 @@
 """The report says whether both systems agree, and repeats nothing that a caller wrote as markup."""
 
-from __future__ import annotations
-
 from cluster.from_whoosh.fields import FieldDifference
 from cluster.from_whoosh.record import WhooshComparisonResults
 from cluster.from_whoosh.report import format_comparison_verdict, render_html_report

@@ -1,7 +1,5 @@
 """`swoosh rollout`: what it reads and what it refuses before it asks a node for anything."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

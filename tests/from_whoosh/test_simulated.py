@@ -1,7 +1,5 @@
 """The simulated WHOOSH: its routes over a real connection, and every fault that can be planted."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

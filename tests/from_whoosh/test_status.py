@@ -1,7 +1,5 @@
 """`GET /rollout`, `swoosh rollout status` and `swoosh shadow report`: one node tells what all nodes know."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

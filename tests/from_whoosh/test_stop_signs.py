@@ -1,7 +1,5 @@
 """What halts a rollout, and that only a new plan ends a halt."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Calls of WHOOSH's routes while this cluster replaces a running WHOOSH."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

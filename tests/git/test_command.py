@@ -1,7 +1,5 @@
 """Git does what it is asked for, although others work in the same repository."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

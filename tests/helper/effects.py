@@ -1,7 +1,5 @@
 """Provides the requests that apply and revert an effect at a receiver."""
 
-from __future__ import annotations
-
 from typing import Any
 
 UP: dict[str, Any] = {

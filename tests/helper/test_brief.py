@@ -1,7 +1,5 @@
 """The plan in a brief: which lines are tasks, their names, and which plans are equal."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """The loop of a worker: read the committed state, propose one step, and read again."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.helper.common import WorkerDone, WorkerGaveUp, WorkerStep, WorkerWait, run_worker_loop

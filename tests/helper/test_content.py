@@ -1,7 +1,5 @@
 """The hash of content: its properties, and the example on the reference page."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

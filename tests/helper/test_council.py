@@ -1,7 +1,5 @@
 """The environment that the helper provides: the files of the pinned version, in a folder."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

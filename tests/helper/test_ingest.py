@@ -1,7 +1,5 @@
 """Ingestion with faults and changes: failures with reasons, versions, and content that the policy forbids."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The provisioning worker finds the next step from any committed state, to provision and to tear down."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """The receiver as a program: directories, a ledger on disk, HTTP."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The provisioner carries out each request once, refuses outdated ones, and loses nothing in a crash."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,8 +1,6 @@
 """Repositories are not trusted: their size is limited, their file names are checked, and nothing in them is
 executed."""
 
-from __future__ import annotations
-
 import random
 import socket
 import tempfile

@@ -1,7 +1,5 @@
 """The next step of the execution worker in each state of a project, and the steps it leaves to others."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

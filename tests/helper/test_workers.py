@@ -1,7 +1,5 @@
 """The workers finish a project, even if any of them is killed at any time."""
 
-from __future__ import annotations
-
 from itertools import count
 from pathlib import Path
 from typing import Any

@@ -3,8 +3,6 @@
 The routes here are probes that only return their caller. Other files test the real routes.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Iterable
 from typing import Any

@@ -1,7 +1,5 @@
 """A caller who does what the `help` of a refusal says gets on, and whatever a text names exists."""
 
-from __future__ import annotations
-
 import ast
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Messages from a bridge: votes, proposals, and other messages between agents."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The shim as a reverse proxy, between aiohttp's client and real servers with prepared answers."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import json

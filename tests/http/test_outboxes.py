@@ -1,7 +1,5 @@
 """The leader's outboxes: their state in answers, and the orders of an admin."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

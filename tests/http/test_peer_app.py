@@ -1,7 +1,5 @@
 """The port for members: only they are served there, and each question is checked."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any

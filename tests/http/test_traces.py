@@ -1,7 +1,5 @@
 """Accepted transitions become spans of the caller's trace, whichever way their request takes."""
 
-from __future__ import annotations
-
 import pytest
 from opentelemetry.sdk.trace import ReadableSpan
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter

@@ -1,7 +1,5 @@
 """Issues of Gitea, GitHub and GitLab become tasks when a person with rights releases them, and only then."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """`GET /windows` shows what the guard would decide now, so that callers can avoid refusals."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from cluster.runtime.clock import SystemClock

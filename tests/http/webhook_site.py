@@ -1,7 +1,5 @@
 """Provides a node with a project for each forge, and sends it webhooks."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

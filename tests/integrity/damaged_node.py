@@ -1,7 +1,5 @@
 """A single node's files as a kill leaves them, made with the node's own code, and with every state that it had."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Asks for a project's state at an earlier entry of the recorded history, and knows the right hash."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Iterator
 

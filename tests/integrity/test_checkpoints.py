@@ -1,7 +1,5 @@
 """Nodes compare their hashes: one that differs from a majority stops, and without a majority nothing is accepted."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any

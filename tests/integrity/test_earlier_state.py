@@ -1,7 +1,5 @@
 """An earlier state is the one that every node had, whatever is kept and wherever it begins."""
 
-from __future__ import annotations
-
 import io
 import sys
 from itertools import pairwise

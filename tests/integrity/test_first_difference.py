@@ -1,7 +1,5 @@
 """Two copies are compared by a few records, and the first difference is found wherever it is."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import msgspec

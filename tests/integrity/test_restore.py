@@ -1,7 +1,5 @@
 """A restored cluster has the whole state of the earlier one and none of its votes, and a bad source leaves nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import importlib
 import json

@@ -1,7 +1,5 @@
 """A salvage saves exactly the entries that are intact, deletes nothing, and survives a kill or a full disk."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

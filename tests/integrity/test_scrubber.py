@@ -1,8 +1,6 @@
 """The scrubber finds every change that was not made by the store: any bit of any family, and forged rows with a correct
 checksum. It reads in small steps, the whole store once per period."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 from typing import Any

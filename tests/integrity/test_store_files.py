@@ -1,7 +1,5 @@
 """A node's store on disk is created only on request, examined without changes, and moved aside instead of deleted."""
 
-from __future__ import annotations
-
 import errno
 import os
 import random

@@ -3,8 +3,6 @@
 Planted rows have correct checksums; only their content is wrong.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 from collections.abc import Callable

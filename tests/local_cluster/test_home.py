@@ -1,7 +1,5 @@
 """What SWOOSH keeps about a repository is found from every worktree, and changes no file of the project."""
 
-from __future__ import annotations
-
 import errno
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The circuit breaker opens after several failures in a row. After a pause, one trial decides whether it closes."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.network.circuit_breaker import BREAKER_PAUSE_SECONDS, FAILURE_THRESHOLD, CircuitBreaker

@@ -1,7 +1,5 @@
 """The license gate: nothing is sent before the first license, after the grace period, or for a project without one."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

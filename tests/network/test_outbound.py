@@ -1,7 +1,5 @@
 """Outbound requests: allowed addresses, the license gate, time and size limits. Uses small servers on loopback."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import threading

@@ -1,7 +1,5 @@
 """The leader proposes the transitions that follow from facts, each once."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager
 from random import Random

@@ -1,7 +1,5 @@
 """Nodes as electors: each votes only on the basis of its own state."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Any

@@ -1,7 +1,5 @@
 """After an erasure every node removes its older copies by itself, on virtual time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

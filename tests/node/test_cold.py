@@ -1,7 +1,5 @@
 """A starting node gives callers no wrong answers, and shows no data that is not on disk."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ The agents are simulated: they accept an opportunity at once, and later claim a 
 adapter does. No elector, proposer or operator takes part.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Cutting the log, and snapshots for nodes that need the removed entries. Uses whole nodes on virtual time."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A node only has the providers and reachable addresses that its configuration names."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

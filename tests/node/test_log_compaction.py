@@ -1,7 +1,5 @@
 """The log that a leader keeps for a slow follower gives way before the leader's disk is too low for writes."""
 
-from __future__ import annotations
-
 import random
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """Groups of whole nodes keep their promises to callers during elections, kills, hand-overs and restarts."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from typing import Any

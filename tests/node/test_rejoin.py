@@ -1,7 +1,5 @@
 """A member loses its machine or disk for good and gets a new store. Uses whole nodes."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """A running node takes up renewed tokens and a renewed policy."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

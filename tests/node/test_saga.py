@@ -3,8 +3,6 @@
 In all cases the receiver carries out each effect once, and soon no request is open.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from itertools import product

@@ -1,7 +1,5 @@
 """A member that finds no license, such as one without the license file, does not go on leading."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """All clocks of a cluster are wrong at once, as after a mistake of their time server."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

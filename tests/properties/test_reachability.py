@@ -6,8 +6,6 @@ withdrawal of the environment, and to review where the council has a single seat
 on purpose are left out of the walks.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from itertools import product

@@ -1,7 +1,5 @@
 """Proposals that are refused before the log: bad form or signature, missing roles, too large for an entry."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

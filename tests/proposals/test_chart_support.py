@@ -1,7 +1,5 @@
 """A node only judges entries if its build has their chart, and a chart is only activated if all members have it."""
 
-from __future__ import annotations
-
 import pytest
 
 from chaos.workload.solo import next_build, next_chart, the_chart

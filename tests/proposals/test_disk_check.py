@@ -1,7 +1,5 @@
 """Nodes with a slow, nearly full or failed disk: the answers to callers and operators, and the change of leader."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The number of projects that a signer has created, counted by whole nodes across restarts and changes of leader."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 

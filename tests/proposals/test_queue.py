@@ -4,8 +4,6 @@ Consensus is simulated: a test decides when an entry is built, committed or lost
 machine is the real one.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Any, cast

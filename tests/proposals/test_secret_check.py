@@ -1,8 +1,6 @@
 """After a secret is sent to a group, no node stores, logs or forwards it, and the project is quarantined on all
 nodes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, MutableMapping
 from typing import Any

@@ -1,7 +1,5 @@
 """All four forms of a signer are accepted wherever one is named, from admission to the state and back."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

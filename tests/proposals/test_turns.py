@@ -1,7 +1,5 @@
 """Turns at a project's HEAD: who learns the newest one, and when."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Brings a council to the phase in which electors may vote."""
 
-from __future__ import annotations
-
 from chaos.workload.solo import Solo
 from chaos.workload.steer import drive
 

@@ -4,8 +4,6 @@ Callers propose the next step of a project at any moment and in any window. Afte
 guard outcomes in its records are compared with the beats that were really sent (chaos/live/beat_checks.py).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from dataclasses import dataclass

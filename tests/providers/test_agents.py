@@ -2,8 +2,6 @@
 simulated; the outbound rules are the real ones.
 """
 
-from __future__ import annotations
-
 import socket
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence

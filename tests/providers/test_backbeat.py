@@ -1,7 +1,5 @@
 """The BACKBEAT provider: the frames it records, the claims it sends, and the times when it must send nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The messages of BACKBEAT: exactly those that fit their schemas are accepted."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The environment provider carries out each committed step once. Missing and malformed answers change nothing."""
 
-from __future__ import annotations
-
 import json
 from itertools import count
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """Votes from outside: which ones count, how long they are stored, and when they become a certificate."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

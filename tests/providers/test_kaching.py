@@ -1,7 +1,5 @@
 """The provider for the license authority: it only accepts signed answers, and handles missing ones by itself."""
 
-from __future__ import annotations
-
 import base64
 from contextlib import AbstractAsyncContextManager
 from itertools import pairwise

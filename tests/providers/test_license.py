@@ -1,7 +1,5 @@
 """The built-in license provider reports the license in a file, renews the fact, and never overrules an authority."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock

@@ -1,8 +1,6 @@
 """Facts about a tool server: green after a dwell time, red at once, few while it is unstable, and equal for the next
 leader."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

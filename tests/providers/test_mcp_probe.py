@@ -1,7 +1,5 @@
 """A probe's requests to faulty tool servers, and its results."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The probe with servers of the official SDK on loopback: modern and older ones, streams, sessions, and tokens."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.network.outbound import OutboundClient, OutboundHttpTransport, OutboundRules, extract_host_and_port

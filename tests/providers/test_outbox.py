@@ -2,8 +2,6 @@
 sink. The simulation (chaos/simulation) kills leaders at any step of a delivery.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

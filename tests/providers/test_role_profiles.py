@@ -1,7 +1,5 @@
 """Role profiles: how they are read from a file, and sent to agents."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

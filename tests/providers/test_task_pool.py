@@ -1,7 +1,5 @@
 """The task pool runs each task at its own interval, and still retries one that has failed for a day."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Templates: what a sink gets, and what is refused before anything is sent."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -4,8 +4,6 @@ Random histories rarely find the worst schedules, so each has its own test. Each
 prevents the failure, to show that the rule is what prevents it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Compares a follower's log with the Raft paper: `strip_known_entries` plus the library must match Figure 2."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

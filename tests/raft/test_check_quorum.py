@@ -1,7 +1,5 @@
 """A leader that does not hear a majority steps down, whether it is cut off in one or both directions, or paused."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.raft.driver import CommitResult, NotLeader, Role

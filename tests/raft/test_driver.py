@@ -1,7 +1,5 @@
 """`Raft` as the node uses it: outcomes of proposals, durability, time, and restarts."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

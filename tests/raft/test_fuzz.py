@@ -5,8 +5,6 @@ At the end, every acknowledged proposal must be in every node's state at the sam
 in any. The same seed repeats a run exactly, message by message.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """Schedules on which PySyncObj as released loses entries, repeats them, or loses its leader for ever."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.raft.driver import RaftTiming

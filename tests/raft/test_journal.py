@@ -1,7 +1,5 @@
 """The journal alone: what survives a crash, which stores are refused, and how much it keeps in memory."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Iterator
 

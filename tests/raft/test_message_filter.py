@@ -1,7 +1,5 @@
 """The guard: it refuses harmful messages from peers, and prevents elections that are not needed."""
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A group that has nothing to do says little, and still notices at once when there is news or the leader is gone."""
 
-from __future__ import annotations
-
 from cluster.raft.driver import RaftTiming
 from tests.helpers.raft.raft_group import QUICK, Cluster, OurHost
 

@@ -1,7 +1,5 @@
 """Linearizable reads: which node may answer, after which round of confirmations, and how many rounds it takes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from typing import Any

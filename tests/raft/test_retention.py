@@ -1,7 +1,5 @@
 """How much of the log is kept, and which nodes count as behind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from types import SimpleNamespace
 from typing import Any

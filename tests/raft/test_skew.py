@@ -1,7 +1,5 @@
 """Finding wrong clocks: the median of a few samples, and the tolerance for slow answers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 The group asserts for every message that no acknowledgement and no vote is sent before it is on disk.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Callable

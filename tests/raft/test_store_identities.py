@@ -1,7 +1,5 @@
 """What a node knows about the members' stores, tested without a network."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

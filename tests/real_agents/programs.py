@@ -3,8 +3,6 @@
 ``make test-agents`` installs them, and runs their tests in a network that has only loopback.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

@@ -7,8 +7,6 @@ It writes `board-FORMAT.tar.xz` (the node's files without its logs) and `board-F
 answered). Make it anew whenever its statechart changes before the release, and never afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

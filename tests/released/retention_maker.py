@@ -6,8 +6,6 @@ It writes `retention-FORMAT.tar.xz`. Make it anew whenever its statechart change
 afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import tarfile

@@ -1,7 +1,5 @@
 """Finds, opens and restores the samples of what releases have stored."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """A backup that a release wrote becomes a cluster with its whole state, and with the earlier states that it holds."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

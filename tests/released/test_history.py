@@ -1,7 +1,5 @@
 """The history that a release kept still shows the states that it led to."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from pathlib import Path

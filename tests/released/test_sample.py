@@ -5,8 +5,6 @@ transition of its chart; `sample-<format>.json` says which commit made it and wh
 license of sample 1 hold until November 2126. Addresses are chosen anew for each test.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import os

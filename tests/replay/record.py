@@ -8,8 +8,6 @@ A project goes around twice under the tide, another is quarantined, paused and c
 and refusals lie between them. At the end, the third loses its old records and tasks, and the closed one is erased.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -11,8 +11,6 @@ Comments, docstrings, the type annotations of functions and the words of a refus
 words of a guard that passes stay in, because the WAL record has them.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 from collections import defaultdict

@@ -3,8 +3,6 @@
 If this fails, a released statechart no longer decides as it did. `make compare-rules` shows both outcomes in full.
 """
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -4,8 +4,6 @@ If this fails, the build computes something else than the nodes that wrote the l
 Give the change a new version of chart or reducer, and record a new log beside the old one.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

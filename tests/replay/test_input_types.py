@@ -4,8 +4,6 @@ A statechart pairs rules and inputs by their names, which mypy cannot see. So th
 call, and let mypy check that. `make check` then checks the rule's body against its declaration.
 """
 
-from __future__ import annotations
-
 import ast
 import subprocess
 import sys

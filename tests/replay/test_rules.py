@@ -1,7 +1,5 @@
 """Released guards and effects stay as they are, because old log entries are judged by them again."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

@@ -1,7 +1,5 @@
 """Helper processes end with their parent, and background work gives way."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import signal

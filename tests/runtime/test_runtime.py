@@ -1,7 +1,5 @@
 """The access to clock, randomness and process exit."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

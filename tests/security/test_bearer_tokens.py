@@ -1,7 +1,5 @@
 """Identifying callers: valid tokens, and all kinds of forged and invalid ones. The tests control the clock."""
 
-from __future__ import annotations
-
 import hmac
 import json
 from base64 import urlsafe_b64encode

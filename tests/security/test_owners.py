@@ -1,7 +1,5 @@
 """Root gives a node's files to the node's user, and a closed file is named with its owner and the remedy."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A running node takes up a renewed certificate, and warns before one expires."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from dataclasses import replace

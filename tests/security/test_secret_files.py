@@ -1,7 +1,5 @@
 """Secret files are sealed for their recipients, in the standard format of `age`."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

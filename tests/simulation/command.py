@@ -1,7 +1,5 @@
 """Runs ``python -m chaos.simulation``, and reads its output."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

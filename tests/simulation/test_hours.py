@@ -1,7 +1,5 @@
 """A calm run on virtual time names a node that holds more and more."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A planted bug counts only if a checker finds it, and never because its patch crashes."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests the simulator: its runs are repeatable, it finds planted bugs, and it shrinks plans."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The agent simulator, over real connections to the simulated WHOOSH."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator, Callable, Sequence

@@ -1,7 +1,5 @@
 """The BACKBEAT simulator keeps time, even if frames are delayed or lost on the way."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from itertools import islice, pairwise

@@ -1,7 +1,5 @@
 """Fixtures of the tests on stores, here and in tests/integrity."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

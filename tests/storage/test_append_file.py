@@ -1,7 +1,5 @@
 """Lines in a file stay complete and durable, however the writer ended."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

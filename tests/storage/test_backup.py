@@ -1,7 +1,5 @@
 """A backup is whole or refused, and is there only once all of it is on disk."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import os

@@ -1,7 +1,5 @@
 """RocksDB and the store in memory give the same answers, and a crash only loses writes that were not synced."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A store refuses a write-ahead log that has lost synced batches, and opens one that has only a torn write."""
 
-from __future__ import annotations
-
 import os
 import random
 import shutil

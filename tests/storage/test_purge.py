@@ -1,7 +1,5 @@
 """Deleted rows leave the files of a real store, while it stays open."""
 
-from __future__ import annotations
-
 import random
 import shutil
 from collections.abc import Iterator

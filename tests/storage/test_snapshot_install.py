@@ -1,7 +1,5 @@
 """Installing a checkpoint on a real disk. After a kill at any moment, the next start continues."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -1,7 +1,5 @@
 """Together the members replay every entry, and each of them only its share."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """A snapshot is the state of exactly the entry its manifest names, stays as it was taken, and is complete or absent."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -1,8 +1,6 @@
 """The store returns what the machine wrote. After a crash it holds a consistent state, and it never returns a damaged
 row."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

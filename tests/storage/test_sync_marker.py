@@ -1,7 +1,5 @@
 """The witness: its two slots, and the damage that only it can detect (in the write-ahead log of a real RocksDB)."""
 
-from __future__ import annotations
-
 import queue
 import subprocess
 import sys

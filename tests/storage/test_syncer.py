@@ -1,8 +1,6 @@
 """The writer thread and its version in memory: waiting for writes, signals, and the end of a node with a hanging
 disk."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

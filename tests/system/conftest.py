@@ -4,8 +4,6 @@
 restarted at will. Both run three nodes that are ready. When a test fails, the end of every node's log is printed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys

@@ -1,7 +1,5 @@
 """Lets a node with a new store rejoin a real cluster."""
 
-from __future__ import annotations
-
 from chaos.live import LiveCluster
 
 REJOIN = ("--rejoin",)

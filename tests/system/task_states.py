@@ -1,7 +1,5 @@
 """Provides the condition that all tasks of a board are in one state."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from swoosh.client import Board

@@ -1,7 +1,5 @@
 """`swoosh audit` with real git, on what real mergers have written. tests/agents/receipts/ has the forgeries."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """The measured servers really carry out the requests of the load program."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import closing

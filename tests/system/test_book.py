@@ -1,7 +1,5 @@
 """Twelve tasks, six agents, three nodes, and much that goes wrong: each task is merged once, and nothing is lost."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A secret sent to real nodes reaches none of their disks, and a person releases the project from quarantine."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

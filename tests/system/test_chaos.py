@@ -3,8 +3,6 @@
 `SEED=7 make test-extended` makes other choices; without it they are the same at every run.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

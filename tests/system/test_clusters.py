@@ -1,7 +1,5 @@
 """Two clusters behind one address: HAProxy leads each caller to the cluster that has the project."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The commands of docs/councils.md elect a council on real nodes."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

@@ -3,8 +3,6 @@
 tests/node/test_saga.py shows what happens if one of them dies at any step.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

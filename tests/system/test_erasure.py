@@ -1,7 +1,5 @@
 """A planted text leaves every file and every answer of three real nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

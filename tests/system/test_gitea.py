@@ -1,7 +1,5 @@
 """A team works through a real Gitea, without any webhook. The agents are scripts."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """Work that is withheld from a real Gitea, or that Gitea refuses, is done once and arrives in the end."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A plan with dependencies runs through a real Gitea with nobody present, and is merged later."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

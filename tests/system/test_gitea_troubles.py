@@ -1,7 +1,5 @@
 """`swoosh up --forge` with a real Gitea when something is wrong: one clear message, and the work goes on afterwards."""
 
-from __future__ import annotations
-
 import select
 import socket
 import socketserver

@@ -1,7 +1,5 @@
 """`swoosh helper` serves all projects of a cluster, in repositories here and elsewhere, and may be killed."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Three processes with short logs: a node that lacks removed entries gets a snapshot over the network."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -4,8 +4,6 @@ A node takes new connections in the order of their arrival. So if each request n
 would wait as long as a flood.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from pathlib import Path

@@ -3,8 +3,6 @@
 A token is valid for three seconds here. The tests wait for reports of the nodes, not for a fixed time.
 """
 
-from __future__ import annotations
-
 import json
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The life of a node: when it does not start, and how it gives up leadership."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import resource

@@ -4,8 +4,6 @@ They know one address and nothing about the cluster (`chaos.live.legacy`). The e
 restarted are printed: use `pytest -s`, or see the report of a failure. `make failover` shows more.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -4,8 +4,6 @@ with a real coding agent whose model is a stand-in.
 ``make test-tools`` installs the programs from npm. Without them, their tests are skipped.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Batches, bisection and the recorded target, with real git and real checks."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH

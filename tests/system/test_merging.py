@@ -1,7 +1,5 @@
 """Merging with several mergers, in the sandbox, and in unusual repositories. tests/agents has the rest."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A real Prometheus with the committed alerts reads three real nodes: every panel has data."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable

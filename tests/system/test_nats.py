@@ -1,7 +1,5 @@
 """Connections to a real nats-server: with and without encryption, and with every way to log in."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import binascii

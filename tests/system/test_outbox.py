@@ -3,8 +3,6 @@
 tests/providers/test_outbox.py tries what may go wrong, and the simulation kills leaders at any step of a delivery.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Any

@@ -1,7 +1,5 @@
 """A node as process 1 of a container: SIGTERM ends it at any moment, also before Python runs."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

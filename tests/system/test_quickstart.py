@@ -6,8 +6,6 @@ A ```text block right behind one is what it showed. Each of its lines must come 
 from run to run is not compared: most numbers, hashes, which node it was; `…` is anything.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import ExitStack
 from pathlib import Path

@@ -3,8 +3,6 @@
 Only the coding agent and the browser are scripts. `make test` is not typed here, because CI runs it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

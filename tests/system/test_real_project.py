@@ -5,8 +5,6 @@ Nobody else proposes a step or votes, but for a helper that reads the repository
 under such callers, and tests/node/test_forming.py at any step of a council.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

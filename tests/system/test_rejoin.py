@@ -1,7 +1,5 @@
 """A member whose disk was lost or restored to an earlier state returns, with the commands an operator uses."""
 
-from __future__ import annotations
-
 import pytest
 
 from chaos.live import LiveCluster, swoosh

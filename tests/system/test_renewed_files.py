@@ -1,7 +1,5 @@
 """A node takes up a changed policy, a renewed token, signing key and certificate, while it runs or starts."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 

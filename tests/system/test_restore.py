@@ -1,7 +1,5 @@
 """A disaster, rehearsed with the commands of docs/recovery.md: two of three disks are gone, and callers go on."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import tarfile

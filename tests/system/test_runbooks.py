@@ -3,8 +3,6 @@
 The fault is caused, `swoosh status` says what the page says, and the commands of the page repair it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """`swoosh salvage` lets a damaged single node start again, keeps its files, and says truly what is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import sys

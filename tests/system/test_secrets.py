@@ -1,7 +1,5 @@
 """Files, logs and answers of a real node contain none of its keys and tokens."""
 
-from __future__ import annotations
-
 import gzip
 import os
 import resource

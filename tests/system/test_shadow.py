@@ -3,8 +3,6 @@
 The leader is killed and then all nodes, and WHOOSH's callers must not notice either.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -3,8 +3,6 @@
 The leader is killed during their requests. Each request is applied once, and the worst answer is a 503.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

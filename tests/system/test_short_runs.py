@@ -1,7 +1,5 @@
 """Short runs of `make beats`, `make power-cuts` and `make rehearsal`: real nodes, real faults, and a verdict."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 What log rotation and service managers send does not end it. A closed terminal does, in order.
 """
 
-from __future__ import annotations
-
 import os
 import pty
 import signal

@@ -3,8 +3,6 @@
 No test on virtual time can show this: an extension may keep the interpreter's lock while it waits.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

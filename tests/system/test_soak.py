@@ -1,7 +1,5 @@
 """A soak on real nodes, with all its visitors. It is too short to judge waiting times, so no test here does."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Only the coding agent is another program: a script named `claude`, which does wh
 page installs as the README does, which test_readme.py types. So this test installs with `make install` instead.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

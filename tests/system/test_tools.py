@@ -1,7 +1,5 @@
 """A real tool server and real nodes: a council is ready only while its pinned tools answer."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Three real nodes report to a receiver of OTLP/HTTP: each transition once, in the trace of its caller."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Mapping

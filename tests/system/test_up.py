@@ -1,7 +1,5 @@
 """`swoosh up` takes a repository in with one command, goes on where it was, and explains what it cannot do."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """`swoosh up --agent claude` from the plan to merged work, by day and overnight. The agent is a script."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

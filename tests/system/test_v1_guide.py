@@ -5,8 +5,6 @@ network of its own with nothing on it; elsewhere another port takes that one's p
 is changed. What curl prints and how is decided by a .curlrc, not in the command.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

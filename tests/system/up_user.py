@@ -1,7 +1,5 @@
 """Provides a user who runs `swoosh up` with a scripted coding agent."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -4,8 +4,6 @@ Each line of a simulated brief is one requirement, called a wish. A wish is met 
 merged. Planners sometimes forget wishes. Verifiers sometimes crash or skip criteria, and never accept one wish.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable

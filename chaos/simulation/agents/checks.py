@@ -6,8 +6,6 @@ The checks run after every log entry, at the start of every program, and before 
 the log with what the fakes have recorded, and never ask a driver for its state.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Plants bugs in the rules and policies of a council on the board. Each of its six rules has at least one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

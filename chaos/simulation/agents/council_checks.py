@@ -11,8 +11,6 @@ The checks of the agents' simulation run as well. These follow phase, plan and m
 compute the tide by themselves, so that they share no code with the guards.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from enum import StrEnum

@@ -8,8 +8,6 @@ faults of the agents' simulation, and also members that leave or are ejected, dr
 license.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from chaos.simulation import plan as plans

@@ -1,7 +1,5 @@
 """Runs the real drivers of a council: its members with their seats, and the helpers that take its project's steps."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass, field
 from functools import partial

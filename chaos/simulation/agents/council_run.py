@@ -3,8 +3,6 @@
 After the faults, the user starts an agent for each seat that nobody will fill again, and helps as in any other run.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Mapping

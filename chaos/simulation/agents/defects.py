@@ -1,7 +1,5 @@
 """Defines what the project's check finds in a tree. That depends only on the files, so it is known for any commit."""
 
-from __future__ import annotations
-
 from chaos.simulation.agents.git import Link, Tree, split_lines
 from swoosh.state import TaskRules
 

@@ -1,7 +1,5 @@
 """Checks what a worker does before the review: it tests its agent's work, and sends failing work back to the agent."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ This module knows only commits and lines of files, and nothing of how SWOOSH fol
 with its fake git, and tests/agents/following/test_random_histories.py uses it with the real one.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Set
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Injects faults into the agents' processes, machines and accounts. The method `_do_kill` performs `do: kill`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial

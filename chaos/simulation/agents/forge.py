@@ -1,7 +1,5 @@
 """Simulates a forge in memory: its pull requests, on which people act directly, and a ``Forge`` client for a helper."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field, replace

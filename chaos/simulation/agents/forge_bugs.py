@@ -1,7 +1,5 @@
 """Plants bugs in the delivery of pull requests. The docstring of each function describes its bug."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

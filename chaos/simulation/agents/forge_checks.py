@@ -3,8 +3,6 @@
 Every line that an agent or a person writes is unique, so the files show whose work a commit has.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

@@ -3,8 +3,6 @@
 After the faults, the maintainer merges all but drafts, and the user helps, until all tasks are finished.
 """
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Implements as much of git as the fake repository needs, in memory: trees, commits, refs and three-way merges."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Set
 from hashlib import sha1
 from typing import NamedTuple

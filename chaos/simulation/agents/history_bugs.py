@@ -4,8 +4,6 @@ Both the simulation and the property test with real git must find each bug. ``pa
 a test passes one that it can undo.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

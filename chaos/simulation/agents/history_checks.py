@@ -4,8 +4,6 @@ expectations.py computes what the target branch must have. Following takes time.
 it has lasted for a while without faults, and no reported problem explains it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 

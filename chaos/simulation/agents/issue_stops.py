@@ -4,8 +4,6 @@ The real policy decides the steps. Each is sent by a new client that remembers n
 drops no task here, so the stop alone must keep the agents away.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress

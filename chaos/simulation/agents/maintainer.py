@@ -1,7 +1,5 @@
 """Simulates the person at the forge, who pushes to pull requests, and reviews, closes and merges them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import count
 

@@ -4,8 +4,6 @@ The checks run at every move of the target branch, after every log entry, and wh
 what mergers do with the checks that really ran and with the files of commits, never with a merger's own records.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise

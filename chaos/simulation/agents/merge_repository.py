@@ -4,8 +4,6 @@ A clone of a remote has only the commits that it has fetched or written. A merge
 error, as it would from git.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Runs the real merger in a simulated process, and simulates the project's check for it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

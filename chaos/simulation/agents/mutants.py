@@ -1,7 +1,5 @@
 """Plants bugs in the statechart's rules, the policies and the drivers. Each guarantee has at least one bug."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ Agents wait for minutes, and simulating three idle nodes for two minutes costs a
 there is no request and no lease is about to expire, the nodes' machines sleep. The next request wakes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 
 from chaos.simulation.agents.world import PROJECT, World

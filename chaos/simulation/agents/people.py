@@ -1,7 +1,5 @@
 """Simulates the people of a project: its user, and colleagues who submit many tasks at once."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from itertools import count
 

@@ -11,8 +11,6 @@ same way. Each seed enables a random few kinds of fault. The seed's number also 
   a forge. In five of 64, rules and keys change, and the project is put on hold. In one of 32, pushes are refused.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Simulates the user's plan file, and runs the real plan sync in a process that follows that file."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass

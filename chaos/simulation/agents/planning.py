@@ -1,7 +1,5 @@
 """Simulates a user who sets goals and edits the plan file, while the process that follows that file has faults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from functools import partial

@@ -3,8 +3,6 @@
 The checks compare the board with what the user has really saved, and with what planning programs have really written.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Runs the real pools of agents in simulated processes, as `swoosh agent` starts them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Implements ``PreReviewTester`` in memory. It runs a worker's checks, with the same faults as a merger's checks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from chaos.simulation.agents.defects import find_defects, is_flaky

@@ -4,8 +4,6 @@ Every wait of a process ends with a timer of its own clock. So stopping that clo
 and a killed process never gets to clean up.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable

@@ -4,8 +4,6 @@ A program replies in words, as a real one does, and the real policies have to in
 did is recorded in the ``World``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Implements ``PullRequestCommits`` in memory. No hook runs, and a receipt is only a list of the signed changes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 

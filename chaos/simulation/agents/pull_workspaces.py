@@ -1,7 +1,5 @@
 """Implements the part of ``Repository`` that is about pull requests, in memory: unmerged dependencies, and rework."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The real ``TaskAttempt`` and ``SubmissionPusher`` use a repository that withhold
 checks read the remote's branches themselves, whoever has moved those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any

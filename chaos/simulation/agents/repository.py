@@ -5,8 +5,6 @@ calls. The gate applies the real rules of ``policy/submissions/gate_rules.py``. 
 are left out, and pull_workspaces.py adds pull requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Plants bugs in how holds, changed rules and revoked keys are obeyed. Each function's docstring describes its bug."""
 
-from __future__ import annotations
-
 from chaos.simulation.patching import substitute
 from cluster.agents.git import remote
 from cluster.agents.merging import approvals

@@ -5,8 +5,6 @@ since its driver could last read them. The checks read the files themselves, and
 requirements nor the product's rules.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
 from functools import partial

@@ -1,7 +1,5 @@
 """Simulates people who protect paths, change the policy, revoke keys and put the project on hold while agents work."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The method `_do_squash` performs a step `do: use_git, how: squash`, and so on. A command that conflicts is aborted.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import nullcontext, suppress

@@ -5,8 +5,6 @@ after a bounded number of runs, and the board must give a reason for each unfini
 and again, until all tasks are finished.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """Measures how long one pool takes for a given graph of tasks, in runs without faults."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import closing

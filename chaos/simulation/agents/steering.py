@@ -1,7 +1,5 @@
 """Simulates a user who steers the agents: they stop, retry, pause, send messages, answer, comment and set budgets."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from itertools import count

@@ -4,8 +4,6 @@ The checks run after every log entry, at the start of every program, and each se
 own arithmetic, so that a bug in ``swoosh.budgets`` cannot hide itself.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Plants bugs in the views that say who must act. The docstring of each function describes its bug."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from chaos.simulation.patching import wrap_attribute

@@ -3,8 +3,6 @@
 Each view is built as a node builds it. The check compares only what they show, and does not decide any wait itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from chaos.simulation.agents.world import PROJECT, Guarantee, World

@@ -1,7 +1,5 @@
 """Records what really happens in a run with agents. The fakes write this record; the checks compare the log with it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum, auto

@@ -1,7 +1,5 @@
 """Checks that only stores which an admin has named can vote, and that clusters of two bootstraps never mix."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from typing import cast

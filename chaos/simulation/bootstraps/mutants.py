@@ -1,7 +1,5 @@
 """Plants bugs in the bootstrap. chaos/simulation/mutants.py says how they are used."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from chaos.simulation.bootstraps.checks import EMPTY_NODE_COUNTED, HISTORIES_MIXED

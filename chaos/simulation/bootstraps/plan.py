@@ -1,7 +1,5 @@
 """Draws a plan with interrupted, repeated and replayed bootstraps, and with volumes that fail to mount."""
 
-from __future__ import annotations
-
 from chaos.simulation.plan import SECONDS, HttpFaultRates, Plan, PlanBuilder
 
 OWN_COPY, OLD_COPY = "own", "old"

@@ -4,8 +4,6 @@ Each bootstrap begins a history, which is a cluster with its own log. At the end
 its volumes gets them back in turn. It must then recover, with exactly its own projects.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections import Counter

@@ -1,7 +1,5 @@
 """Simulates a machine whose volume can be exchanged, and whose node waits while its volume is empty."""
 
-from __future__ import annotations
-
 from chaos.simulation import http
 from chaos.simulation.host import Disk
 from chaos.simulation.http_callers import PeerHttp

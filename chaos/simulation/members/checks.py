@@ -3,8 +3,6 @@
 The seal is the last log entry of the old members. Once it is committed, only the new members may vote and append.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from chaos.simulation.checks import Checks

@@ -1,7 +1,5 @@
 """Plants a bug for each rule of a change of members (docs/decisions.md#membership-changes)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

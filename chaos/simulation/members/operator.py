@@ -1,7 +1,5 @@
 """Simulates an operator who does what `swoosh member change` does, through the same routes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 A step `change` names the new members. A fault with `on: STAGE` waits until the next change reaches that stage.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from msgspec.structs import replace

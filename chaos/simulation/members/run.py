@@ -1,7 +1,5 @@
 """Runs plans with changes of members. After the faults, every change must finish or be cancelled."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from contextvars import Context as Variables

@@ -1,7 +1,5 @@
 """Plants bugs in the handling of wrong clocks and low disks. chaos/simulation/mutants.py says how they are used."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from chaos.simulation.mutants import Mutant

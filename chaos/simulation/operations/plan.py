@@ -5,8 +5,6 @@ admin confirms such jumps. A step `low_disks` fills the members' disks up to the
 repaired that.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from chaos.simulation import plan as plans

@@ -1,7 +1,5 @@
 """Runs plans with jumps of all clocks and with low disks. After the faults, the disks must be repaired."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Any

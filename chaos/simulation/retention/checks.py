@@ -5,8 +5,6 @@ retention period and the removed records are derived from these records, not fro
 computed.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any

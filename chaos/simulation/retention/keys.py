@@ -4,8 +4,6 @@ A key is forgotten when its record is removed, and a request with it is then a n
 from that moment on. A key whose record is kept has one name, and is checked as strictly as in any other run.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator

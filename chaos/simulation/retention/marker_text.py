@@ -1,7 +1,5 @@
 """Defines the marker text that clients write into a project before they erase it, and searches a host for that text."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from chaos.simulation.node import NodeHost

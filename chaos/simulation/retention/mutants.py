@@ -1,7 +1,5 @@
 """Plants bugs in retention and erasure. chaos/simulation/mutants.py says how they are used."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Keeps signed requests that were applied, and sends them again byte for byte, as a proxy or a stuck queue would."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from http import HTTPStatus

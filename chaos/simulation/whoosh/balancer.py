@@ -1,7 +1,5 @@
 """Simulates a load balancer that tries another node after a timeout or a 503, and the unreliable network before it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from functools import partial

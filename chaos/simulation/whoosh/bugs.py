@@ -1,7 +1,5 @@
 """Plants bugs in the rules for late requests, and for the order of a forge's events."""
 
-from __future__ import annotations
-
 from chaos.simulation.mutants import Mutant
 from chaos.simulation.patching import substitute
 from cluster.chaos.whoosh.checker import BOARD_DIFFERS

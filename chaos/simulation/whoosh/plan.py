@@ -3,8 +3,6 @@
 The step `callers` describes those callers.
 """
 
-from __future__ import annotations
-
 import msgspec
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """Runs plans with WHOOSH's callers. Their history is checked once every copy of a request has arrived."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from dataclasses import replace as replace_fields

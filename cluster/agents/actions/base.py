@@ -5,8 +5,6 @@ reports that. The action is not refused, because a comment at a forge cannot be 
 statechart, and not this package, decides whether a step is allowed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """Records an operator's verdicts on the tasks of a council's plan."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Literal
 

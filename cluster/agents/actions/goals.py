@@ -1,7 +1,5 @@
 """Defines the actions that add a goal, accept its plan, and overrule a verdict on its result."""
 
-from __future__ import annotations
-
 from cluster.agents.actions.base import (
     ActionError,
     ActionResult,

@@ -1,7 +1,5 @@
 """Defines the actions that send a person's messages and answers to an agent."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from cluster.agents.actions.base import (

@@ -1,7 +1,5 @@
 """Defines the actions that affect all agents of a project."""
 
-from __future__ import annotations
-
 from cluster.agents.actions.base import ActionResult, ActionSender, BoardAction, InvalidActionInput
 from cluster.agents.policy.status.usage import format_money_only_budget_warning, parse_budget
 

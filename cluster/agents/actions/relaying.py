@@ -3,8 +3,6 @@
 The issue driver and the pull request driver share this module.
 """
 
-from __future__ import annotations
-
 from cluster.agents.actions.base import ActionError, ActionNotAccepted, ActionSender, BoardAction, ForgeOrigin
 from cluster.agents.actions.messages import SendMessageToAgent, build_answer_action
 from cluster.agents.actions.tasks import DropTaskAction, RetryTaskAction

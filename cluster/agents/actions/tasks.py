@@ -1,7 +1,5 @@
 """Defines the actions that add, edit, stop, release, retry and drop a task."""
 
-from __future__ import annotations
-
 from enum import StrEnum, auto
 
 from cluster.agents.actions.base import (

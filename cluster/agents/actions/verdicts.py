@@ -1,7 +1,5 @@
 """Defines the actions that approve or reject a submission or the plan for a goal."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Iterable
 

@@ -3,8 +3,6 @@
 It also describes the details of each program that `swoosh mcp install` needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -5,8 +5,6 @@ files of its workspace, and both workers and reviewers may run the commands that
 project's settings may allow more, and their deny rules take precedence.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

@@ -6,8 +6,6 @@ Code ignores the allow rules of the shared settings file there, and no rule with
 SWOOSH therefore passes both kinds of rules as flags.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -6,8 +6,6 @@ write files. Codex reports its tokens only when it ends, and never reports a cos
 that its sandbox stops within a fraction of a second.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Defines the launcher's interface to an adapter whose program accepts input while it runs."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable

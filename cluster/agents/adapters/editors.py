@@ -1,7 +1,5 @@
 """Describes the editors whose agents take part through MCP only. `--agent` cannot start them."""
 
-from __future__ import annotations
-
 from cluster.agents.adapters.base import McpClientSpec
 
 CURSOR_MCP_CLIENT = McpClientSpec("cursor", ("cursor", "cursor-agent"), ".cursor/mcp.json")

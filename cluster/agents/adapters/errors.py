@@ -1,7 +1,5 @@
 """Distinguishes the errors that would affect any task (a failed login, a limit, an outage) from all others."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 

@@ -3,8 +3,6 @@
 The texts in the events come from the agent unchanged. The transcript writer cleans the texts before anybody sees them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from swoosh.state import AgentInputRequest, AttemptCause, Usage

@@ -5,8 +5,6 @@ files of its workspace, and a policy file lets both workers and reviewers run th
 CLI reports its tokens only when it ends, and never reports a cost.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

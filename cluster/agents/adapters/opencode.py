@@ -5,8 +5,6 @@ otherwise ask permission, such as using a path outside its working folder. OpenC
 ``PWD``, which the workspace sets.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Runs any program given after `--`, word for word. SWOOSH knows only the exit code and the output of such a run."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Lists the agents that SWOOSH supports. Add a new adapter to ``ADAPTERS_BY_NAME``."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 from pathlib import Path

@@ -6,8 +6,6 @@ retries or name a day. If a message is ambiguous, the earliest possible time is 
 early only gets the same message again.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError

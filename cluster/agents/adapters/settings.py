@@ -3,8 +3,6 @@
 A missing or malformed file counts as empty, because the agent itself reports such a problem to the user.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

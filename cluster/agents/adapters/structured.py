@@ -1,7 +1,5 @@
 """Contains the code that the adapters of coding agents share. These agents print their events as lines of JSON."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Collects from an agent's events which of its tool calls were carried out, and which were denied."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

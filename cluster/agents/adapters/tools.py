@@ -1,7 +1,5 @@
 """Reads the arguments and results of tool calls. Agents give their tools different names, but similar arguments."""
 
-from __future__ import annotations
-
 import difflib
 import json
 from collections.abc import Mapping

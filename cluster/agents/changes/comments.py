@@ -1,7 +1,5 @@
 """Adds the quoted code to new line comments, and finds the line to which an earlier comment now applies."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple

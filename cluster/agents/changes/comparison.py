@@ -8,8 +8,6 @@
 Callers name commits only to choose among those that the board has for the task. No other commit is ever read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ Only the headers of the hunks are read. The lines themselves come from the blobs
 mistaken for the syntax of a patch.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Reads git's list of the files in which two trees differ."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import takewhile
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Lists the changed files of a comparison, with the status of each and whether its lines are folded."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Attributes (``-diff``, ``textconv``), ``.gitmodules``, replacement objects and t
 leave a change out of a diff. This repository has no files, no refs and no settings, so none of them applies.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Splits a file into lines, and describes the edits that turn one version into another."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

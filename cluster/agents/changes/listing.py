@@ -1,7 +1,5 @@
 """Defines the JSON form of a changed file, for the page and for `swoosh task diff -o json`."""
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.agents.changes.files import ChangedFile, FileChangeStatus

@@ -1,7 +1,5 @@
 """Formats a comparison for the terminal, as git's own patch or as a summary of the files."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from cluster.agents.changes.comparison import WorkComparison

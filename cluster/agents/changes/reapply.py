@@ -4,8 +4,6 @@ Two submissions of one task may begin at different commits of the target branch.
 was merged in between, the earlier submission is first applied to the base of the later submission.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from cluster.agents.changes.entries import EXECUTABLE, FILE, read_changes_by_path

@@ -4,8 +4,6 @@ Such work takes seconds, and a lexer may never finish on some files. The event l
 agents' heartbeats, so it must not do that work itself. The child process reads a ``DiffRenderJob`` and prints JSON.
 """
 
-from __future__ import annotations
-
 import signal
 import sys
 from collections.abc import Iterator

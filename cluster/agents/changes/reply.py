@@ -10,8 +10,6 @@
 Quoted lines may be deleted. Those that remain are recognized by their text, which includes their numbers.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

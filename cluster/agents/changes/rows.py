@@ -4,8 +4,6 @@ The rows cover the whole file. Unchanged parts far from a change are marked as h
 without asking again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

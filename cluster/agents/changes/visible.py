@@ -3,8 +3,6 @@
 A character is written as ``<U+202E>``, or by its name as ``<ESC>``. A byte that is not UTF-8 is written as ``<0xE9>``.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterator

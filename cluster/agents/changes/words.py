@@ -1,7 +1,5 @@
 """Finds the words that differ between removed lines and the lines that replace them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from difflib import SequenceMatcher

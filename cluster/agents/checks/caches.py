@@ -5,8 +5,6 @@ copied. So a cache is either complete in its storage folder, or is in a workspac
 is in a workspace, the cache is lost with that workspace.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ That makes every agent wait for the slowest one. So an ordinary failure is repea
 the agents. A final one, after which a task or the merge queue would wait for a person, always is.
 """
 
-from __future__ import annotations
-
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 

@@ -7,8 +7,6 @@
 The sandbox hides this folder. Failed and passed checks have separate limits, so passes never displace a failure.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterable, Mapping

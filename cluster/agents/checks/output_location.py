@@ -1,7 +1,5 @@
 """Describes where a person can find the output of a recorded check."""
 
-from __future__ import annotations
-
 from cluster.agents.checks.output import get_check_output_path
 from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.paths import is_file

@@ -1,7 +1,5 @@
 """Defines the result of a check, and the callback for its start."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -4,8 +4,6 @@ Of the files that a check writes, only the configured caches are preserved, and 
 failed or was stopped may have left them half written, and the next task would be blamed for that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

@@ -5,8 +5,6 @@ counts only if the check also fails when it runs alone. The locks are file locks
 ends.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 from collections.abc import AsyncIterator, Callable

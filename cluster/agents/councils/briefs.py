@@ -1,7 +1,5 @@
 """Turns a design brief into work for a council. A list of tasks is followed, and any other text is planned."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from itertools import count, takewhile
 

@@ -6,8 +6,6 @@ state that a restart would lose, and several drivers may serve one project. `swo
 driver.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from contextlib import suppress

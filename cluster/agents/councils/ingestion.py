@@ -5,8 +5,6 @@ The first step records the source, which names one commit. So every later step h
 driver takes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

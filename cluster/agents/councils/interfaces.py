@@ -1,7 +1,5 @@
 """Defines what a council's driver needs from the project's repository. The simulation has a fake implementation."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

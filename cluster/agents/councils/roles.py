@@ -1,7 +1,5 @@
 """Defines the default roles of a council, and builds the inputs that start an election for a set of roles."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

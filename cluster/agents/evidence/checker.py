@@ -3,8 +3,6 @@
 The workspace gets none of the configured caches, because unreviewed work must not write to them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from functools import partial

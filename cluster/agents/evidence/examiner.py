@@ -8,8 +8,6 @@ checks share never counts as a failed attempt. Nor does an outdated copy of the 
 them. The same rule holds for a failed setup, unless the work changes dependencies: the base's may come from a cache.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, replace
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Defines what the examiner needs to test commits. checker.py implements it with git, and the simulation has a fake."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import NamedTuple, Protocol
 

@@ -3,8 +3,6 @@
 Only a pass proves something. A failure may come from a linter or a compiler, although no test uses the files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Reads from git the packages and tests of a submission, and the files in which it changes only comments."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.agents.evidence.policy.comments import COMPARED_BYTES_MAX, differs_only_in_comments

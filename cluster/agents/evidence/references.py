@@ -1,7 +1,5 @@
 """Reads from git which scripts a check runs, and which changed files the project's code names."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from posixpath import basename, dirname

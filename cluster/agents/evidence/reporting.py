@@ -4,8 +4,6 @@ The check may be any command, such as `make test`, so it is never changed. Inste
 runners that it starts, or their ordinary output is parsed.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -3,8 +3,6 @@
 It changes no ref, and policy/decision.py decides what to do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The user's newest commit is recorded in the cluster's log before the target bran
 shows which commits of the target branch are the user's, whatever the user later does to their branch and its reflog.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from typing import NamedTuple

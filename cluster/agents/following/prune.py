@@ -3,8 +3,6 @@
 The refs of unfinished tasks stay, because their work has not been rebased yet.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cluster.agents.following.comparison import BranchComparer

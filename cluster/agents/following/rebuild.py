@@ -1,7 +1,5 @@
 """Writes the commits of a rebuilt target branch: the work that the user has not taken, on top of the user's branch."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -4,8 +4,6 @@ doubt.
 A merger then rebuilds and checks the target branch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 A remote's URL may contain a password, so no message quotes it in full.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

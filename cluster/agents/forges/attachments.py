@@ -4,8 +4,6 @@ The token goes only into the first request, whose URL is built from the API's ad
 the token, and only to the forge's own storage.
 """
 
-from __future__ import annotations
-
 import re
 from abc import abstractmethod
 from email.message import Message

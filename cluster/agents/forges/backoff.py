@@ -1,7 +1,5 @@
 """Pauses all requests to a forge while it is down, throttles them, or refuses the token."""
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from email.utils import parsedate_to_datetime

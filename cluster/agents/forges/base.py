@@ -1,7 +1,5 @@
 """Provides the base class and the helpers that the clients of all forges share."""
 
-from __future__ import annotations
-
 import re
 from abc import abstractmethod
 from collections.abc import Callable, Iterable

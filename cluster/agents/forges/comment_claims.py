@@ -6,8 +6,6 @@ accepted. If the comment is still missing a while later, the helper that claimed
 helper may claim it.
 """
 
-from __future__ import annotations
-
 from itertools import count
 
 from cluster.agents.policy.handled_events import build_undated_event_entry, format_comment_claim_id

@@ -1,7 +1,5 @@
 """Connects to the forge of a repository's remote: finds the forge and its token, and checks the token's rights."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path

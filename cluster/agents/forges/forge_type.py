@@ -5,8 +5,6 @@ Each forge's module defines a ``ForgeType`` beside its client. Other code uses t
 forge it is talking to.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Mapping
 from typing import ClassVar, Protocol

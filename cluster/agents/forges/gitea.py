@@ -1,7 +1,5 @@
 """Implements the client for Gitea and Forgejo: https://docs.gitea.com/api"""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress

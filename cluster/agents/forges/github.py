@@ -4,8 +4,6 @@ It uses GitHub's GraphQL API for what the REST API lacks: when an issue's text w
 resolved, whether a protected branch requires signatures, and turning a pull request into a draft and back.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress

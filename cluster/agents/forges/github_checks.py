@@ -5,8 +5,6 @@ waits for approval, or could not start, has no check runs at all. A job whose ru
 the conclusion ``failure`` too, and only its steps show the difference.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

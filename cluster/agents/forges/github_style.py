@@ -1,7 +1,5 @@
 """Implements the part of GitHub's API that Gitea has copied: issues, pull requests, comments and commit statuses."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ Most actions on an issue or a merge request are recorded in system notes, which 
 English, whatever the language of the page.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime

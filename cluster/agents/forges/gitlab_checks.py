@@ -1,7 +1,5 @@
 """Reads the jobs of GitLab's pipelines, and the statuses that other systems report, as checks."""
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from urllib.parse import quote

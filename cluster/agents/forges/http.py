@@ -5,8 +5,6 @@ used, and a redirect is followed only within the API, or without the token. A wr
 sent again.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """Defines what SWOOSH reads and writes at a forge, and the errors. Each forge's file implements this interface."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol
 from urllib.parse import urlsplit

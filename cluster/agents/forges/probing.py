@@ -1,7 +1,5 @@
 """Finds out which kind of forge hosts a remote. It contacts only the remote's own host, and never sends a token."""
 
-from __future__ import annotations
-
 from cluster.agents.forges import transport
 from cluster.agents.forges.address import derive_forge_address, parse_remote_url
 from cluster.agents.forges.backoff import BACKOFF_SECONDS

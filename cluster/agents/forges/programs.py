@@ -1,7 +1,5 @@
 """Reads a setting from one of the user's programs, such as the token from `gh`, with no terminal and a time limit."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Lists the kinds of forge that SWOOSH supports, and creates the client for a repository at any of them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from cluster.agents.forges import gitea, github, gitlab, transport

@@ -4,8 +4,6 @@ The `ssh` program resolves the alias, because SSH settings can have patterns, in
 alias opens no connection.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from contextlib import suppress

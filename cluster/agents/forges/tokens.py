@@ -3,8 +3,6 @@
 A token is only ever sent to a host that it is meant for. docs/forges.md lists the rules.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

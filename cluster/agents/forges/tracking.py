@@ -4,8 +4,6 @@ A forge redirects an old name only until another repository takes it. So when th
 where the id is now, and corrects the client and the git remote. It records the id and each new address on the board.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

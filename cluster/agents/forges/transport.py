@@ -4,8 +4,6 @@ It follows no redirect, stores no cookie and reads no ``.netrc``, so credentials
 Requests are rare, so each has its own connection, and there is nothing to close.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 A node receives webhooks, but never calls a forge. So this module must not import the forges' clients.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar, NamedTuple

@@ -10,8 +10,6 @@ nobody's files change unexpectedly, and no work is overwritten. These branches h
 A call that cannot reach the remote raises ``GitRemoteUnavailable``, and may be retried. See remote.py for others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path

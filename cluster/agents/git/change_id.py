@@ -4,8 +4,6 @@ Unlike `git patch-id`, the id is sensitive to white space and file modes on ever
 line numbers, settings or attributes. Receipts store these hashes permanently, so what is hashed must never change.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from tempfile import TemporaryFile

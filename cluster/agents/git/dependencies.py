@@ -1,7 +1,5 @@
 """Creates the starting commit for an attempt at a task whose dependencies are still in open pull requests."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.agents.git.branches import SharedBranches, format_task_branch_name

@@ -4,8 +4,6 @@ Like the git folder of a linked worktree, it shares the clone's settings and ref
 It also has its own objects. So the remains of a broken fetch are never confused with a pack that another git writes.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Reads the history of a branch with git's plumbing commands, on which the user's settings have no effect."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

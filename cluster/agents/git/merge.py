@@ -3,8 +3,6 @@
 The user's settings cannot make git resolve any other conflict, so a merge gives the same files on every machine.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable, Mapping
 from enum import Enum, auto

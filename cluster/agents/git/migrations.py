@@ -1,7 +1,5 @@
 """Reads from git which database migrations the two sides of a merge have added."""
 
-from __future__ import annotations
-
 from cluster.agents.policy.applications.migrations import (
     MigrationConflict,
     find_migration_conflict,

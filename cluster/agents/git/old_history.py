@@ -1,7 +1,5 @@
 """Finds the refs and reflogs of SWOOSH that keep commits from being pruned after the user has removed them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 

@@ -4,8 +4,6 @@ The scan reads the git objects themselves, and not the diff between two tips. So
 commit deletes, content that only a merge commit has, binary files, and commit messages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

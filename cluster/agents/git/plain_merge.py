@@ -3,8 +3,6 @@
 The distinction matters because a rebase drops merge commits, and so loses every edit that only a merge commit contains.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import takewhile
 

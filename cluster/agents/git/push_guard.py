@@ -4,8 +4,6 @@ Pushes happen deep inside many calls, such as the one that opens a workspace. So
 ``guard_pushes``, and that covers the calls in the block and the asyncio tasks that they start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

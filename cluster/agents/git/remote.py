@@ -3,8 +3,6 @@
 If the remote denies access, the call is retried once, provided that there is a new token.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Awaitable, Callable, Sequence

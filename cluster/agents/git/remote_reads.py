@@ -4,8 +4,6 @@ Fetches happen deep inside many calls. So a command that runs several drivers na
 ``share_remote_reads``, and that covers the calls in the block and the asyncio tasks that they start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar

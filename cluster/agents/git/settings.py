@@ -3,8 +3,6 @@
 Writing the file ourselves saves one git process for each setting.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Git runs in the user's repository, never in a workspace, so no setting or hook that an agent has written takes part.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Self

@@ -1,7 +1,5 @@
 """Reads the discussion of an issue from the forge, for an agent's run or for the issue's status comment."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from cluster.agents.forges.interface import Forge, ForgeError, ForgeItemNotFound

@@ -5,8 +5,6 @@ policy/due.py finds. The cache between passes only saves requests, since an issu
 about it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import re

@@ -1,7 +1,5 @@
 """Proposes the steps that an issue calls for, and tells a lasting refusal from one that ends by itself."""
 
-from __future__ import annotations
-
 from typing import assert_never
 
 from cluster.agents.actions.base import ForgeOrigin

@@ -1,7 +1,5 @@
 """Writes at the issues of a repository, within the forge's rate limit, and so that no comment is posted twice."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Activates this version's statechart on the nodes that `swoosh up` or `swoosh dev` has started."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING

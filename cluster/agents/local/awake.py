@@ -4,8 +4,6 @@ The operating system's sleep inhibitor runs `cat`, which reads a pipe from this 
 process ends, even if it is killed, so the machine may then sleep again.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable
 from contextlib import closing

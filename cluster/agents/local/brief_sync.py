@@ -4,8 +4,6 @@ The file is remembered with its last text, so an edit while SWOOSH is stopped co
 machine never undoes an edit on another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

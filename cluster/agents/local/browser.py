@@ -4,8 +4,6 @@ of the machine can read.
 The browser is given a file that only the user can read, and that file redirects to the page. Jupyter does the same.
 """
 
-from __future__ import annotations
-
 import html
 import os
 import webbrowser

@@ -4,8 +4,6 @@
 so in these cases nothing is run, and a warning tells a person how to set the check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

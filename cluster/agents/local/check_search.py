@@ -1,7 +1,5 @@
 """Searches the files of a commit for the project's test command."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import dataclass, replace
 

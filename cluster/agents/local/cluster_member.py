@@ -5,8 +5,6 @@ The command needs no checkout. Each project gets a clone in the user's cache, an
 once the project has work and a seat for the key.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import suppress

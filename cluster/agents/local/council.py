@@ -1,7 +1,5 @@
 """Gives the project of `swoosh up` a council that works on its task board, or removes the project's council."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any

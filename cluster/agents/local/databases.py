@@ -1,7 +1,5 @@
 """Makes it the user's decision whether workspaces share a database, before anything runs in one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from msgspec.structs import replace

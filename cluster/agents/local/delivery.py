@@ -4,8 +4,6 @@ The merger follows the project's delivery rule by itself. This module gives the 
 asks for a forge and a token is available.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -3,8 +3,6 @@
 `swoosh up` and `swoosh helper` both get them here, so that a repository is served in the same way everywhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from cluster.agents.forges.discovery import TASK_ISSUE_LABEL

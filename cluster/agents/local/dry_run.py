@@ -3,8 +3,6 @@
 It starts nothing, and changes nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

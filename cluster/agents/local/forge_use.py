@@ -5,8 +5,6 @@ The delivery rule in the cluster's log says whether work is delivered as pull re
 the token are local to this clone, and are never taken from the log.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from contextlib import suppress

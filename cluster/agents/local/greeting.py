@@ -3,8 +3,6 @@
 Scripts wait for the phrases "is ready" and "Ctrl-C stops" in that message.
 """
 
-from __future__ import annotations
-
 import shlex
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 A deployed helper has only copies of its token and credentials, so the command depends on what has started it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

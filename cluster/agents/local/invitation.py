@@ -3,8 +3,6 @@
 The text contains a private key. It is printed once, and is never stored, logged, sent to a node or quoted in an error.
 """
 
-from __future__ import annotations
-
 import base64
 from functools import partial
 from typing import Annotated

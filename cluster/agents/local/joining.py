@@ -5,8 +5,6 @@ the cluster learns of it, and the idempotency key of the join step is derived fr
 at any point, running the same command again finishes the join.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -2,8 +2,6 @@
 that runs elsewhere.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import shutil
 from collections.abc import Callable, Sequence

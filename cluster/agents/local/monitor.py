@@ -3,8 +3,6 @@
 A closed terminal or a full disk must not stop the agents, so write errors are not raised.
 """
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 from collections.abc import Callable, Iterable, Sequence

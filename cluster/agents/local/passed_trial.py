@@ -4,8 +4,6 @@ A failed trial is never remembered. Its cause, such as a database that is down, 
 file.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from importlib.metadata import version

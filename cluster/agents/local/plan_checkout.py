@@ -5,8 +5,6 @@ A plan file may be half saved, or git may have changed it temporarily.
 This module changes none of the user's files. It runs git only when a file has changed, and tells git to take no locks.
 """
 
-from __future__ import annotations
-
 import os
 import platform
 import re

@@ -4,8 +4,6 @@ The sync looks at the files' sizes and times every second, and reads the files o
 second. After the start, no error here ends the run: the user is told once, and the sync is tried again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress

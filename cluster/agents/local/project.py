@@ -1,7 +1,5 @@
 """Prepares the project of a repository on its cluster: the statechart, the project itself, and its rules."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from contextlib import suppress

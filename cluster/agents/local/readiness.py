@@ -3,8 +3,6 @@
 No model is asked. `swoosh up`, `swoosh agent` and `swoosh doctor` all use this.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Stores the record of a run of `swoosh up`, and makes the report from it, whether or not the cluster still runs."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import msgspec

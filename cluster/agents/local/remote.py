@@ -2,8 +2,6 @@
 forge is down.
 """
 
-from __future__ import annotations
-
 from cluster.agents.forges.discovery import GIT_TIMEOUT_SECONDS
 from cluster.agents.forges.policy.polling import compute_poll_interval_seconds
 from cluster.agents.git.branches import SharedBranches

@@ -12,8 +12,6 @@ The project's check fails a trial run only if its program is missing. Failing te
 merger, like any other, runs them again on the target branch after ten minutes (``recorded_checks.RETEST_SECONDS``).
 """
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections.abc import Awaitable, Callable, Iterable

@@ -4,8 +4,6 @@ The cluster decides which runner is active. A runner that cannot reach it stays 
 their claims by themselves.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress

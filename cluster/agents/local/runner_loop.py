@@ -3,8 +3,6 @@
 ``runner_lease.py`` says when a runner takes over, and ``runner_health.py`` when it repeats its checks.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

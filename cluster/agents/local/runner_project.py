@@ -1,7 +1,5 @@
 """Finds or creates the one project of a repository for `swoosh invite --repository`, and gives it to runners."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -3,8 +3,6 @@
 The agent layer is a client, and imports no code of the nodes. The command passes in an object with these methods.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol

@@ -4,8 +4,6 @@ The unit only names the repository. The options and the terminal's variables, wh
 in a private file that sandboxes hide. So the service has the PATH and proxies with which its trial run has passed.
 """
 
-from __future__ import annotations
-
 import getpass
 import os
 import re

@@ -1,7 +1,5 @@
 """Begins to share a project's branches through a remote, so that agents on other machines can work on them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 

@@ -1,7 +1,5 @@
 """Configures the workers and reviewers that `swoosh up --agent` starts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

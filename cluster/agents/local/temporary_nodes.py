@@ -13,8 +13,6 @@ begin attempts that lose their cluster a second later.
 If a person starts a node that gets the store first, this process ends, and the commands use that node.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from contextlib import ExitStack, suppress

@@ -5,8 +5,6 @@ A check that the user has chosen is kept even if it fails. A detected one that f
 otherwise refuse all work because of a command that nobody chose. A user who is present is asked first.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass

@@ -2,8 +2,6 @@
 spends tokens.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Warns when agents do not see what the user sees: they work in another folder, or a file was never committed."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Callable, Iterable

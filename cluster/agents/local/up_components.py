@@ -1,7 +1,5 @@
 """Runs the components of `swoosh up` side by side: the agents, the merger, the plans' sync and the monitor."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Sequence
 from contextlib import suppress

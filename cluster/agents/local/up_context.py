@@ -1,7 +1,5 @@
 """Holds what the stages of one run of `swoosh up` share: its preparation, its components and its end."""
 
-from __future__ import annotations
-
 import asyncio
 import traceback
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Defines the user's options for `swoosh up`."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -3,8 +3,6 @@
 What a mode, a role or a key's rights mean is decided once, by ``decide_startup``. This module carries that out.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import NamedTuple
 

@@ -10,8 +10,6 @@ Callers send no token. So the server is reachable only from this machine, and re
 --allow-other-users is given. It also refuses a web page whose host name was made to point to this machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Iterator, Sequence

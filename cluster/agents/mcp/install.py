@@ -4,8 +4,6 @@ No existing character of a file is changed; new text is only inserted. A file th
 comments, is left for the user to edit.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

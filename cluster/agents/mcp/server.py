@@ -4,8 +4,6 @@ Over standard input and output, one process serves only the agent that started i
 closes the input. http.py serves several agents over HTTP.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Awaitable, Callable, Sequence
 from inspect import getdoc

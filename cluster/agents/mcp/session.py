@@ -7,8 +7,6 @@ Workspaces are normally outside the user's checkout. But some agent programs can
 which they were started. The workspaces of those agents are below ``.swoosh`` in the checkout, which git ignores.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncIterator, Callable

@@ -7,8 +7,6 @@ SWOOSH cannot interrupt an interactive agent. So each response ends with updates
 stops or a pause.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Carries out the decisions of the merge queue (policy/decision.py) until a batch is ready to be merged."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Collection, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Schedules further checks while the target fails the check by itself, since the cause may be temporary."""
 
-from __future__ import annotations
-
 import math
 
 from cluster.agents.merging.recorded_checks import RETEST_SECONDS

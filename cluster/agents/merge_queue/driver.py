@@ -4,8 +4,6 @@ The branch moves only if it is still at the commit on which the merges were made
 the cluster's log. So several mergers may serve the queue at once, and each may be killed at any time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

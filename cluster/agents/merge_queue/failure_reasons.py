@@ -1,7 +1,5 @@
 """Finds out why a submission cannot be merged, and explains it so that the next attempt can fix it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple

@@ -4,8 +4,6 @@ The command is no part of the recorded check. A check's result belongs to a tree
 task, and a later task may rightly make the command fail. A merger that restarts runs the command again.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Nodes see neither paths nor content, and a revocation changes no task. So the me
 It looks at the change that the branch really gets, whose paths a rename may have made differ from the submitted ones.
 """
 
-from __future__ import annotations
-
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import MergerLog
 from cluster.agents.policy.commits.model import CommitChange

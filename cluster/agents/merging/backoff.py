@@ -1,7 +1,5 @@
 """Spaces out the retries of commands whose result is unknown, since a merger looks for work every few seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import NamedTuple
 

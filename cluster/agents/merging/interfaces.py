@@ -3,8 +3,6 @@
 repository.py implements it with git, and the simulation has a fake.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import NamedTuple, Protocol

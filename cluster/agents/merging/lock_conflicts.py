@@ -5,8 +5,6 @@ upgrade of the other side, the package manager starts again from the other side'
 project's code, so it gets its own workspace, from which only the lock files are taken afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 

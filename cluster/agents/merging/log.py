@@ -1,7 +1,5 @@
 """Reads the board for a merger, and records the merger's steps in the cluster's log."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass
 from functools import partial

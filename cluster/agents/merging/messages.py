@@ -1,7 +1,5 @@
 """Writes the messages of merge commits, which name the task, its author and its approvers, and hold the receipt."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Tells the user why tasks are waiting, and prints a merger's warnings and events without repeating them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from cluster.agents.merging.warnings import MergerWarnings

@@ -1,7 +1,5 @@
 """Defines the result with which each driver tells the merger's loop how to continue."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 

@@ -1,7 +1,5 @@
 """Uses git to write the commits of pull requests in the user's name, and to store their receipts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Rebases a submission's change onto another base, leaving out the commits on which it was made."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Runs a check for a merger, and records its start and its result in the log."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.agents.checks.result import CheckResult, CheckStatus

@@ -3,8 +3,6 @@
 A merger calls most methods for each task, so each starts as few git processes as possible.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import platform

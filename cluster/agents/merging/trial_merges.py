@@ -6,8 +6,6 @@ setup command nor the check ever runs in that workspace. lock_conflicts.py resol
 files.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

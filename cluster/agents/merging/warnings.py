@@ -5,8 +5,6 @@ whichever merger has recorded the warning. So a warning does not outlive its cau
 that disagree do not keep raising and clearing the same warning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 
 from msgspec.structs import replace

@@ -5,8 +5,6 @@ from standard input, since a notification URL holds secrets and every user can r
 prints the reason as one line on standard output.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

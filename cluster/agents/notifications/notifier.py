@@ -4,8 +4,6 @@ There is no queue. A message that failed to send is rebuilt from the current boa
 has since been resolved. Each URL is served independently, so a slow URL delays neither the other URLs nor the agents.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Sequence

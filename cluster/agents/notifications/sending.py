@@ -1,7 +1,5 @@
 """Sends a message to an apprise URL. A URL holds secrets, so no error and no log line repeats it."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 An event is recorded after its message was accepted. If the process dies in between, the event is sent again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path

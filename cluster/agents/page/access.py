@@ -7,8 +7,6 @@
   page on another local port.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 import re

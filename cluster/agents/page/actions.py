@@ -4,8 +4,6 @@ Every request has an ``idem_key``, and the cluster applies a key only once. So t
 outcome it has not learned, even after `swoosh up` was restarted.
 """
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Annotated, Any
 

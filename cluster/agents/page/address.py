@@ -4,8 +4,6 @@ Anyone with the token can act as the user. Its file is in ``.git/swoosh``, which
 sandboxes hide. The token must never reach a log, a command line or the environment of an agent.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote

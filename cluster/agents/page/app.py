@@ -1,7 +1,5 @@
 """Assembles the routes of the page server. Any exception in a request becomes an error response."""
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import AsyncIterator, Callable
 from http import HTTPStatus

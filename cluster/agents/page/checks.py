@@ -1,7 +1,5 @@
 """Serves ``GET /local/check-output``, which returns the output of a check that ran on this machine."""
 
-from __future__ import annotations
-
 import os
 import re
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Finds out whether a repository on this machine has a project's code, although it has not joined that project."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.agents.project_repository import read_project_repository

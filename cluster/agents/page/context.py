@@ -1,7 +1,5 @@
 """Defines the context that the page server's handlers share. A handler gets it with ``get_requested_page``."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Callable, Mapping, Sequence

@@ -7,8 +7,6 @@ is the commit of an earlier review. Without ``task``, it is about all merged wor
 the list, its sections (``changes/rows.py``). Colours take longer, so the page asks without them first.
 """
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import NamedTuple
 

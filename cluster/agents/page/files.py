@@ -1,7 +1,5 @@
 """Serves the page's static files, the same ones that a node serves. They contain no project data, and need no token."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from importlib.resources import files
 

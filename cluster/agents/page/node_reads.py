@@ -4,8 +4,6 @@ serves it.
 Only the listed routes are forwarded, and only with GET. The node gets the cluster's read token, never the page's token.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress

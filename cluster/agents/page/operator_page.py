@@ -4,8 +4,6 @@ A node's own page cannot perform actions, because a node has no operator's key. 
 it listens only on loopback, and requires a token that is valid until the server stops.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 

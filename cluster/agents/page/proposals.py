@@ -6,8 +6,6 @@ The browser keeps the edits until the user accepts the plan, and asks this route
 and Markdown are implemented only on the server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from http import HTTPStatus
 from itertools import chain, count

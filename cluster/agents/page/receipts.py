@@ -1,7 +1,5 @@
 """Serves ``GET /local/receipt``, which returns a merged task's receipt, verified as `swoosh audit` verifies it."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from http import HTTPStatus
 

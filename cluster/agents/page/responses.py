@@ -1,7 +1,5 @@
 """Builds the responses of the page server. An error is ``{"error": SENTENCE, "code": CODE}``, as on a node."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 import msgspec

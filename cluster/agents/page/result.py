@@ -2,8 +2,6 @@
 /local/actions/revert``, which undoes a task.
 """
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 import msgspec

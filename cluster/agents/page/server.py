@@ -1,7 +1,5 @@
 """Runs the page server on loopback, on the port that it had last time if that is free."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable, Sequence

@@ -6,8 +6,6 @@ position in the file of the given ``version``. With ``wait``, the response is de
 entries. That delay is short, because a browser has only six connections to a server, for all its tabs.
 """
 
-from __future__ import annotations
-
 import re
 from http import HTTPStatus
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Serves ``GET /view/…``: the same views that a node serves, with the agents of this process added."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from aiohttp import web

@@ -1,7 +1,5 @@
 """Sends the steps of a plan sync to the board. `swoosh up` and `swoosh task add` share this module."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from cluster.agents.policy.plans.model import Plan

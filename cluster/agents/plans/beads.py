@@ -4,8 +4,6 @@ Of beads' many kinds of dependencies, only ``blocks``, ``waits-for``, ``conditio
 when work can begin. The other kinds are mere links, which are added to the task's text.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan

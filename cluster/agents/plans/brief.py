@@ -3,8 +3,6 @@
 This module has no side effects.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple

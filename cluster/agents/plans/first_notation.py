@@ -7,8 +7,6 @@ Design Brief regardless of their release. Under these rules, a mark such as ``{#
 line, and an item's title is its whole first paragraph.
 """
 
-from __future__ import annotations
-
 import re
 
 from cluster.agents.plans.markdown import Checkbox

@@ -3,8 +3,6 @@
 All values stay text, since YAML's own types would turn the id 1.10 into 1.1, and the title "No" into false.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -5,8 +5,6 @@ ends with a graph of waves, which are groups of items that can run in parallel. 
 an item that Kiro has begun, and ``[~]`` an item that Kiro has queued.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -4,8 +4,6 @@ This module does not interpret the checkboxes as tasks. It finds every checkbox 
 including those in block quotes, but not those in code or comments.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator, Sequence

@@ -3,8 +3,6 @@
 An example is ``{#docs after=parser priority=1 label=web files=docs/,README.md}``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import NamedTuple

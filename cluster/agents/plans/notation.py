@@ -10,8 +10,6 @@ An id comes from the mark or the title, never from the position or a heading. So
 off without renaming the others, which would have their work done twice.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -4,8 +4,6 @@ These tools keep one list for each feature, and each list restarts its numbering
 of its feature. The feature's name depends only on the path of the list, and no other plan can change it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from pathlib import PurePosixPath

@@ -4,8 +4,6 @@ A parent comes after its subtasks, and the subtasks inherit the parent's depende
 also say that an item follows others. Explicit dependencies take precedence, so an implied order never creates a cycle.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

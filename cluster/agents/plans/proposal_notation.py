@@ -3,8 +3,6 @@
 It writes the checklist, and parses it again after the edit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.agents.plans.notation import format_checklist

@@ -1,7 +1,5 @@
 """Reads a plan from a file, a folder or a text, and detects its format. It is the only reader module that does I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -3,8 +3,6 @@
 Each record keeps its line number for messages.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence

@@ -4,8 +4,6 @@ Items are ordered as in Spec Kit's own ``implement`` command: phase by phase and
 items with the tag ``[P]`` run in parallel.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby

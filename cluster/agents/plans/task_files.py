@@ -4,8 +4,6 @@ Fields are in the front matter. Everything else is the task's text, including it
 criteria.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence

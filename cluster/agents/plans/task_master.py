@@ -3,8 +3,6 @@
 Each tag numbers its tasks from 1, so an id begins with the tag: subtask 2 of task 1 is ``master-1-2``.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 

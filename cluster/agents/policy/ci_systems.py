@@ -4,8 +4,6 @@ A change to a CI file is pointed out to the reviewer, and is not pushed without 
 Patterns have the syntax of .gitignore, so a folder includes everything below it.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

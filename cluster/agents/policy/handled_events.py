@@ -1,7 +1,5 @@
 """Makes entries for ``BoardTask.handled``, where the log records which events of a forge have been handled."""
 
-from __future__ import annotations
-
 from swoosh.state import BoardTask, HandledEvents
 
 

@@ -8,8 +8,6 @@ Code must stay fit to be copied, so it gets none against mentions, HTML or pictu
 Closing keywords are disabled in code too, because GitLab and commit messages know no code.
 """
 
-from __future__ import annotations
-
 import re
 
 from cluster.common.text import to_one_line

@@ -5,8 +5,6 @@ memory. A *note* stores such a fact among the task's handled events, under an id
 Only the newest note on a topic applies.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import NamedTuple
 

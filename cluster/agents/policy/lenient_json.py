@@ -4,8 +4,6 @@ Forges deviate from their own documentation, for example after a user or a branc
 make a whole list fail. The settings of coding agents are written by hand, and may hold anything.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Finds the parts of a Markdown text that every forge reads as code. In doubt, a part is no code."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import accumulate

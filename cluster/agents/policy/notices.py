@@ -3,8 +3,6 @@
 Each driver keeps a list of its current notices. They are stored with the record of the run, so that commands show them.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from swoosh.status.problems import Problem

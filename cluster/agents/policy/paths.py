@@ -3,8 +3,6 @@
 Such patterns define the protected paths, and the files that the submission gate recognizes by name.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Container, Iterable, Sequence

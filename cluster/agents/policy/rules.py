@@ -3,8 +3,6 @@
 It also computes the number of reviewers, and finds the waiting submissions that already have enough approvals.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

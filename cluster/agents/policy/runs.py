@@ -3,8 +3,6 @@
 The adapters report these values, and attempts/outcomes.py decides what they mean for the task.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import Enum, auto
 

@@ -5,8 +5,6 @@ encoded it, or if it comes from a file and has no known form. So a transcript is
 repository.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 

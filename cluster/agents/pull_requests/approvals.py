@@ -1,7 +1,5 @@
 """Judges the work in open and merged pull requests by the rules that are in force now."""
 
-from __future__ import annotations
-
 from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.merging.approvals import ApprovalChecker
 from cluster.agents.merging.interfaces import MergeRepository

@@ -5,8 +5,6 @@ title and description, which would steer the task. A forge allows only one open 
 SWOOSH closes the stranger's pull request.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from cluster.agents.forges.interface import Forge, TokenLacksPermission

@@ -4,8 +4,6 @@ In such a project, agents begin their work on the base branch itself. The target
 in case the project stops using pull requests. Moving the target branch needs no check, and nothing waits for the move.
 """
 
-from __future__ import annotations
-
 from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.git.remote import PushBanned
 from cluster.agents.interfaces import RemoteUnavailable

@@ -5,8 +5,6 @@ or a folder to which it adds a migration.
 So a new commit on the base branch costs one git process, however many pull requests are open.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 

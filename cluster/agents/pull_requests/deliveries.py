@@ -7,8 +7,6 @@ two steps, and several mergers may run. policy/delivery.py makes the decisions, 
 after its delivery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Delivers accepted submissions as pull requests and watches them, in a project whose forge merges."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from cluster.agents.forges.interface import Forge

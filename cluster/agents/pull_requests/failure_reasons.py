@@ -1,7 +1,5 @@
 """Explains why work cannot go into a pull request, so that the next attempt can fix it."""
 
-from __future__ import annotations
-
 from cluster.agents.git.branches import format_task_branch_name
 from cluster.agents.merge_queue.failure_reasons import explain_file_conflict
 from cluster.agents.merging.interfaces import MergeRepository

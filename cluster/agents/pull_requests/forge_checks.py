@@ -5,8 +5,6 @@ data is read only while a pull request has a check that has not passed. It is re
 check.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ No forge says how it has rewritten the commits that SWOOSH pushed. So the task's
 result. That has no effect if the whole change was merged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 

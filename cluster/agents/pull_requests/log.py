@@ -1,7 +1,5 @@
 """Proposes the transitions on the board that follow from events at pull requests."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 

@@ -2,8 +2,6 @@
 forge.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Finds the collaborator who must act at a task's pull request: the one who has passed its issue to SWOOSH."""
 
-from __future__ import annotations
-
 from cluster.agents.forges.interface import Forge, ForgeItemNotFound
 from cluster.agents.forges.policy.items import BOARD_BRIEF_LABEL, ForgePull
 from cluster.agents.forges.policy.mentions import list_people_to_ask

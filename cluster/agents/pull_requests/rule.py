@@ -4,8 +4,6 @@ A project has a delivery rule (``TaskRules.delivery``) if its forge merges. A me
 by: it touches no branch, and leaves the work to a merger that has access.
 """
 
-from __future__ import annotations
-
 from cluster.agents.forges.interface import Forge
 from cluster.agents.merging.interfaces import MergeRepository
 from cluster.agents.merging.log import MergerLog, QueueSnapshot

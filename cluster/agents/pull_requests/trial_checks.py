@@ -3,8 +3,6 @@
 The rules are those of the merge queue, for a batch with a single task.
 """
 
-from __future__ import annotations
-
 from cluster.agents.merge_queue.broken_target import BrokenTargetRetrySchedule
 from cluster.agents.merge_queue.policy import decision
 from cluster.agents.merging.log import QueueSnapshot

@@ -3,8 +3,6 @@
 These trial commits are not put on any branch.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -5,8 +5,6 @@ of a merge. Its cached state of a pull request only indicates whether an action 
 the board and then the pull request again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace

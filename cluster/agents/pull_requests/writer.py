@@ -1,7 +1,5 @@
 """Writes the commits for the branch of a pull request, in the user's name, and stores their receipts."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from msgspec import structs

@@ -8,8 +8,6 @@ entering a submission did not come through the merge queue. Such a commit may st
 changes.py). This module is pure.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence

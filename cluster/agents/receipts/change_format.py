@@ -10,8 +10,6 @@ Version 1 is stored permanently in users' repositories: never change the fields 
 instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Literal, NamedTuple
 

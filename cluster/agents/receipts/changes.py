@@ -4,8 +4,6 @@ A commit that names a task must contain that task's change. Any other commit is 
 This module is pure.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum

@@ -4,8 +4,6 @@ Merges are repeated in a temporary repository that borrows the audited repositor
 stays as it is, and none of its settings or merge drivers can make a merge look clean.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ verify the commit. The names of tests and files come from an agent. They are enc
 terminal acts on them.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from typing import NamedTuple

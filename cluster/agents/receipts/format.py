@@ -11,8 +11,6 @@ Both versions are stored permanently in users' histories: never change the field
 instead.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Callable, Sequence

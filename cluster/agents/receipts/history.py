@@ -1,7 +1,5 @@
 """Reads the commits to audit from a repository, as they are stored. It fetches nothing and changes nothing."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

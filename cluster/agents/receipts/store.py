@@ -4,8 +4,6 @@ Each receipt is a file that is named after its hash. So two copies of the ref ne
 files of both. A receipt is not trusted merely because the ref stores it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path

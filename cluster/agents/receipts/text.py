@@ -3,8 +3,6 @@
 Text from a commit can never span lines, so it cannot imitate the audit's own output.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 

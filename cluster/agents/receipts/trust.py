@@ -5,8 +5,6 @@ merger that is an admin passes it on to every key in its receipt. An invitation 
 far as swoosh/delegation.py allows. No key is trusted just because the audited history says so.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 

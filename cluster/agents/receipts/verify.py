@@ -3,8 +3,6 @@
 Its structs also define the JSON output of `swoosh audit`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Builds the receipt for a merge from the data on the board. It sends no request."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

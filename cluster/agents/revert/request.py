@@ -3,8 +3,6 @@
 The command `swoosh task revert` and the web page both use this module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from cluster.agents.actions.base import SECRET_REDACTED_NOTICE

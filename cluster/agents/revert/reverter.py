@@ -5,8 +5,6 @@ state of the board, so the revert command can be repeated. If the command is kil
 expires, and an agent does that task instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from enum import StrEnum

@@ -6,8 +6,6 @@ The update is a single fast-forward, made once all commits exist. Git runs in it
 SWOOSH is killed. In case git itself fails or is killed between two files, a journal records which files to restore.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

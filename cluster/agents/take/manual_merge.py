@@ -1,7 +1,5 @@
 """Tells the user how to merge the target branch into their own branch with git."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from typing import NamedTuple

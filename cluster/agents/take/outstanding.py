@@ -3,8 +3,6 @@
 It also shows how that branch would change if the user took all of this work.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from cluster.agents.changes.comparison import NoWorkToShow, ShownWorkKind, WorkComparison, fetch_changed_blobs

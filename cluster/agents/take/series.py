@@ -1,7 +1,5 @@
 """Applies the selected changes of merged tasks one after the other for `swoosh take`, without moving any branch."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

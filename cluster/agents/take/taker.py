@@ -4,8 +4,6 @@ moves the user's branch.
 It records nothing in the log. Mergers learn which work was taken from the trailers of the commits on the user's branch.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Finds the merged tasks that the user has not taken yet. It needs no running merger, and changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Moves the target branch, and keeps it at the commit that the log has recorded for it."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import NamedTuple

@@ -5,8 +5,6 @@ The discarded tip first gets a backup branch. Then the log records the reset, an
 So nothing is lost at any point, and a running merger or a repetition of the command finishes an interrupted reset.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import permutations
 

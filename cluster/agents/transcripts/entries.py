@@ -3,8 +3,6 @@
 A transcript's file has one JSON entry on each line. Secrets are removed from the texts of all entries.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

@@ -4,8 +4,6 @@
 ``logs/NAME.jsonl`` has the entries that people read.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Says why an attempt or a review has no transcript in this repository."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

@@ -6,8 +6,6 @@ Agent runs under earlier versions of SWOOSH have left only raw output. This modu
 returns it as entries of printed lines.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import zlib

@@ -1,7 +1,5 @@
 """Finds the values of the secrets that an agent on this machine may come across, so that they can be scrubbed."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

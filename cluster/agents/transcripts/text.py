@@ -1,7 +1,5 @@
 """Formats a transcript as plain text for a terminal."""
 
-from __future__ import annotations
-
 from textwrap import indent
 
 from cluster.agents.transcripts.entries import TranscriptEntry, TranscriptEntryKind

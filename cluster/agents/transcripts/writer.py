@@ -5,8 +5,6 @@ Secrets are removed from all text that this module outputs. A message that comes
 words, so that the scrubber never sees half a secret.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import suppress

@@ -3,8 +3,6 @@
 It also describes that access at the end of the agent's prompt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 

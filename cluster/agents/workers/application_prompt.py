@@ -1,7 +1,5 @@
 """Tells an agent how the project's application can run in its workspace. No prompt has a variable's value."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 

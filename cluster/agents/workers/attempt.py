@@ -14,8 +14,6 @@ If a person stops a task, its claim ends before any of these steps. The next att
 attempt's work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial, reduce

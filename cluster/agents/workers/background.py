@@ -5,8 +5,6 @@ The goal is whole, and the other parts have a length limit. Text that a stranger
 council's brief.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Implements the two attempts at a council's brief: planning it, and verifying the result."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from cluster.agents.councils.seats import LocalCouncilMember

@@ -3,8 +3,6 @@
 The rules at the top of prompts.py apply here too.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import unified_diff

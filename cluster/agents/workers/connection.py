@@ -1,7 +1,5 @@
 """Connects an agent to the board and to the remote, either of which may be temporarily unavailable."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from cluster.agents.git.push_guard import guard_pushes

@@ -4,8 +4,6 @@ The process that runs the agent reads the discussion with its own token, before 
 log, and a process without a token can give its agents only the messages on the board.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

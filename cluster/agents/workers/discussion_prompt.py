@@ -3,8 +3,6 @@
 The rules at the top of prompts.py apply here too. Nothing is cut: what is long goes into a file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

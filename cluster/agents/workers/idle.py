@@ -3,8 +3,6 @@
 They share one timer and are woken one by one, so that many idle agents cause no more load than a single idle agent.
 """
 
-from __future__ import annotations
-
 import asyncio
 from math import inf
 

@@ -1,7 +1,5 @@
 """Runs an agent's real program for one job: it passes in the prompt, and the adapter parses the output."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable, Iterator, Mapping

@@ -5,8 +5,6 @@
 An attempt's memory includes every command that runs for it: the setup, the agent with its children, and the checks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Collection, Iterator

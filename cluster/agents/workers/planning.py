@@ -4,8 +4,6 @@ The workspace is never saved, so nothing that the agent changes there can be sub
 the agent in a follow-up run. The attempt fails only if it is still invalid after ``CORRECTION_RUNS_MAX`` such runs.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Builds the prompt for an agent that plans for a goal. The rules at the top of prompts.py apply here too."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 

@@ -11,8 +11,6 @@ Running agents do not read the board to learn of a stop, a message or a spent bu
 for all of them, and only after a step that can matter to them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections import Counter

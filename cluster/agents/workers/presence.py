@@ -9,8 +9,6 @@ makes only one announcement, for its workers.
 Agents can work without an announcement. So a refusal is ignored.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress

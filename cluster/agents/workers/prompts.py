@@ -7,8 +7,6 @@ for. Messages, comments and quoted code have ``> `` before each of their lines, 
 SWOOSH's.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Reads what a task's agents get of its pull request besides the feedback on the board, whose length is limited."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

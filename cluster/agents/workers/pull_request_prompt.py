@@ -3,8 +3,6 @@
 As in prompts.py, no line begins with a word that ``policy/attempts/replies.py`` looks for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

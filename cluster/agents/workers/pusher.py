@@ -5,8 +5,6 @@ that the pusher needs is on the board and in the repository, so a restart loses 
 one machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Carries the requests of a running program to the board, and a person's answers back."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 

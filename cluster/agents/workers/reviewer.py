@@ -5,8 +5,6 @@ than the board wants verdicts. A review is stopped for the same reasons as an at
 longer needed. A review sends no heartbeats, so the board learns of its usage only when it ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, field

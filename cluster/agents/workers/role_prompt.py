@@ -3,8 +3,6 @@
 The rules at the top of prompts.py apply here too.
 """
 
-from __future__ import annotations
-
 from cluster.agents.councils.seats import LocalCouncilMember
 from cluster.common.text import format_as_quotation, to_one_line
 from swoosh.board_council import BoardCouncil

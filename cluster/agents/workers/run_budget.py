@@ -4,8 +4,6 @@ The budget covers the time from the process's start to its end. It is not a rule
 applies while the cluster is unavailable, and resets at the next start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import reduce

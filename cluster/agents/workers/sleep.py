@@ -1,7 +1,5 @@
 """Notices that the machine has slept, or that this process was frozen."""
 
-from __future__ import annotations
-
 from typing import Self
 
 from cluster.runtime.clock import Clock

@@ -1,7 +1,5 @@
 """Starts the agents of one process in a repository for which `swoosh up` runs, and stops them."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Describes what an agent is doing, for the live summary of `swoosh up`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cluster.agents.policy.views.source import AgentActivity

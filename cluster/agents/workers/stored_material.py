@@ -1,7 +1,5 @@
 """Makes parts of the texts that reach an agent through the board, so that they count also without a forge's token."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.agents.forges.policy.material import Part, PartKind, TextTrust, has_outside_text

@@ -4,8 +4,6 @@ The policy decides from the board as it was last read. Nothing here waits for th
 stopped even while the cluster is unavailable.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager

@@ -9,8 +9,6 @@ If the worker has lost its task, because a person stopped the task or because th
 the command and puts the work on a separate branch. For a goal, the worker plans instead: see planning.py.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import suppress

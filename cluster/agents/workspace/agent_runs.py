@@ -4,8 +4,6 @@ Agents run the project's tests and servers whenever they like, perhaps on the sa
 locks are file locks, so they cover all processes of a repository, and end with their process.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

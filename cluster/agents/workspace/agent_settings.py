@@ -5,8 +5,6 @@ that grant permissions are always replaced by the user's version, so that no sub
 reviewer or of later attempts. That replacement is undone when the work is saved, as the changes of a setup command are.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

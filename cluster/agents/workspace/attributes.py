@@ -5,8 +5,6 @@ the file still counts as unchanged, since its timestamp matches the index and gi
 git does read the file, and then refuses merges, and commits the file together with any other work.
 """
 
-from __future__ import annotations
-
 import filecmp
 import os
 import re

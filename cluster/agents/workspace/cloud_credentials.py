@@ -1,7 +1,5 @@
 """Lists what is hidden from an agent that may run any command: container services, and the usual cloud credentials."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterator
 from contextlib import suppress

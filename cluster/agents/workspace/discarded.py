@@ -4,8 +4,6 @@ Each tip gets a ref, ``refs/swoosh/discarded/COMMIT``. So git keeps the commit, 
 without reading the board.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.agents.git.branches import SharedBranches

@@ -1,7 +1,5 @@
 """Reads files such as ``.env``, and changes variables in a workspace's copy of one."""
 
-from __future__ import annotations
-
 import codecs
 import io
 import json

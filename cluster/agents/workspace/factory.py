@@ -8,8 +8,6 @@ ROOT/REPOSITORY-DIGITS/_packages/                   what package managers have d
 ROOT/REPOSITORY-DIGITS/_prepared/                   what the setup has made (prepared.py)
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Copies files into a workspace, and deletes workspaces."""
 
-from __future__ import annotations
-
 import os
 import stat
 from contextlib import suppress

@@ -14,8 +14,6 @@ If the agent went back to an older commit and worked there, as after `git switch
 the base commit. On the original base commit, the same files would undo everything that was merged in between.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, replace

@@ -6,8 +6,6 @@ have any size: it is written to a file and scanned in pieces, and other work on 
 pieces.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections import defaultdict

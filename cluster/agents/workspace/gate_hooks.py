@@ -5,8 +5,6 @@ commit's version, so a submission cannot switch them off. The hooks are called a
 commit` itself is not used, because post-commit hooks must not announce or push commits that are only being tried.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

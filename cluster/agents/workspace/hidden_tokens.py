@@ -1,7 +1,5 @@
 """Keeps the token of a forge out of the git settings that a workspace gets, or can read."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from pathlib import Path

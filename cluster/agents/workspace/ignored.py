@@ -3,8 +3,6 @@
 No commit contains these files, so they are lost when the workspace is deleted.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from itertools import islice

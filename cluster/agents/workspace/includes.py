@@ -2,8 +2,6 @@
 ``.worktreeinclude`` names.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

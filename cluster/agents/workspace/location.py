@@ -5,8 +5,6 @@ folder is avoided, because some programs skip or refuse every path that contains
 fail although it passes for the user.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

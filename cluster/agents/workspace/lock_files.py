@@ -5,8 +5,6 @@ for every agent whose work changes dependencies. If the agent has already update
 nothing.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -5,8 +5,6 @@ user's identity and the name of the branch, from which many hooks make a trailer
 run, since the files have already passed it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from cluster.agents.workspace.factory import WorkspaceFactory

@@ -4,8 +4,6 @@ The reservation is a socket that is bound to the port just below the range, and 
 holds across users and repositories, needs no file, and ends with the process.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 from dataclasses import dataclass

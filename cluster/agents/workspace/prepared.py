@@ -8,8 +8,6 @@ The sandbox hides all this. Files are copied or reflinked, never hard-linked, so
 copy is compared with what was kept. So a result may be deleted or damaged at any time: the setup then runs again.
 """
 
-from __future__ import annotations
-
 import json
 import mmap
 import os

@@ -5,8 +5,6 @@ Nothing that git does in the private repository changes the source repository. T
 because `git clone` copies no settings, and each git process would delay the start of an attempt.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -5,8 +5,6 @@ describes the branch. Once people have pushed to the branch, attempts begin with
 submission contains these commits.
 """
 
-from __future__ import annotations
-
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.change_id import compute_change_fingerprints
 from cluster.agents.git.merge import PLAIN_MERGE_OPTIONS

@@ -5,8 +5,6 @@ workspace would then pass or fail by the user's files. ``PYTHONPATH`` takes prec
 python_startup/sitecustomize.py takes the checkout off the search path.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

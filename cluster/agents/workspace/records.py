@@ -4,8 +4,6 @@ The records are in the user's ``.git/swoosh/workspaces``, which the sandbox hide
 record is written before its workspace is created, and is deleted only after its workspace has been deleted.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Implements ``Repository``, the drivers' interface to the user's repository, with real git."""
 
-from __future__ import annotations
-
 import os
 import platform
 from collections.abc import Iterator, Mapping, Sequence

@@ -8,8 +8,6 @@ an attempt began on such work, only the attempt's own changes are resumed. A tas
 begins afresh.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

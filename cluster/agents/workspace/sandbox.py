@@ -5,8 +5,6 @@ A sandbox is a list of mounts over the machine's own file system. It shares the 
 program that asks a service outside, such as Docker or systemd, to act for it. See docs/agents.md#the-sandbox.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

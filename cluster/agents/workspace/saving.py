@@ -5,8 +5,6 @@ The parents of a snapshot commit are the agent's HEAD, the commit that the attem
 from the same workspace. So git ancestry tells which work on a task is newer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path

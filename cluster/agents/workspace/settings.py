@@ -4,8 +4,6 @@ They are no rules on the board. The variables may contain passwords, and a teard
 machine's variables could delete that user's own database.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

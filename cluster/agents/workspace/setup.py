@@ -4,8 +4,6 @@ Nobody can list all that a package manager reads. So a copy only saves time: a r
 it, always reinstalls the packages.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Awaitable, Callable, Mapping, Sequence

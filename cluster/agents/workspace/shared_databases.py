@@ -1,7 +1,5 @@
 """Searches the variables and files that a workspace gets from the user for databases outside the workspace."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path, PurePath

@@ -4,8 +4,6 @@ operation there.
 The functions use a copy of git's index, so another program may still be working in the folder.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The source is the user's repository, or one of its submodules.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Mapping, Sequence

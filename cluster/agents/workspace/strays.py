@@ -5,8 +5,6 @@ behind by checking out another commit. Commits that the agent has deliberately t
 reset` or `--amend`, do not count.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from contextlib import suppress

@@ -4,8 +4,6 @@ If the user's repository has a copy of a submodule, the workspace gets a private
 that copy. Other submodules are cloned.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path

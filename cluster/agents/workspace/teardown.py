@@ -5,8 +5,6 @@ until the command has succeeded. It runs in an empty folder: a workspace has fil
 the ``.env`` of the checkout names the user's own database.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

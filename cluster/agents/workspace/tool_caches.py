@@ -5,8 +5,6 @@ giving access to the user's caches. Strict sandboxes have a separate set of cach
 sandbox is ever run with more rights.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -2,8 +2,6 @@
 which the workspace was made.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

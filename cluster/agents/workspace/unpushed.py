@@ -7,8 +7,6 @@
 These are no branches, so `git push --all` leaves them alone. The next attempt on this machine resumes them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cluster.agents.git.branches import SharedBranches

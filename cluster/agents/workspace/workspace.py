@@ -4,8 +4,6 @@ An agent controls the git settings and hooks of its workspace. So every git comm
 through the same sandbox as the agent's own commands.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

@@ -8,8 +8,6 @@ It cannot find errors in effects outside the cluster or in the order between pro
 that all nodes give to all callers.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import StrEnum

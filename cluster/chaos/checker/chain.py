@@ -1,7 +1,5 @@
 """Merges the copies of one project's records from several nodes into a single chain."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ A proposal that got no response, or the response "unknown", may or may not have 
 correct. Such a proposal must never be counted as a failure or as a success.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from enum import StrEnum

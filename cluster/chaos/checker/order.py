@@ -4,8 +4,6 @@ General linearizability has to search for an order. Here the chain of records gi
 is enough, after sorting them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from math import inf
 from typing import NamedTuple

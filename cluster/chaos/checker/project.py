@@ -1,7 +1,5 @@
 """Holds one project's data after a run: the responses that callers got, and the chain of records on the nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from math import inf

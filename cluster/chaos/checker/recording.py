@@ -4,8 +4,6 @@ This module only records, and checks nothing (see history.py). So a failed chaos
 files.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping, Sequence

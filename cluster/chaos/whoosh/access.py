@@ -1,7 +1,5 @@
 """Finds the credentials with which WHOOSH's callers may work in a cluster, and checks that they may work there."""
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Sends requests as WHOOSH's callers do: without a signature, and again until there is a final response."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import StrEnum
 from http import HTTPStatus

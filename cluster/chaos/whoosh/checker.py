@@ -3,8 +3,6 @@
 Read that state once the stories have ended, and no copy of a request is on its way any more.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Carries the requests of WHOOSH's callers to real nodes, directly or through a load balancer."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Defines what WHOOSH's callers send in a run, and what they believe at its end."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

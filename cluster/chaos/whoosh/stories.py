@@ -4,8 +4,6 @@ Each story waits for one response before it sends its next request. So it knows 
 at the first one that differs.
 """
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus

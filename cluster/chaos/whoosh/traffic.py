@@ -4,8 +4,6 @@ Some agents send the design brief's headers, and their messages are disturbed as
 headers. For those, nodes only recognise copies that have waited at a node, so the run makes no copies of its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Sequence
 from random import Random

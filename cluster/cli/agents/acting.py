@@ -3,8 +3,6 @@
 Most actions are refused if an agent that SWOOSH has started runs the command.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 

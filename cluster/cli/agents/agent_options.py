@@ -1,7 +1,5 @@
 """Defines the options of `swoosh up` and `swoosh agent` for the commands, resources and workspaces of their agents."""
 
-from __future__ import annotations
-
 import click
 from msgspec import UNSET, UnsetType
 

@@ -2,8 +2,6 @@
 shared with the agents of all tasks.
 """
 
-from __future__ import annotations
-
 import click
 import msgspec
 

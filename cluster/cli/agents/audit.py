@@ -3,8 +3,6 @@
 It needs no cluster and no network.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

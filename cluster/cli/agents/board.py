@@ -1,7 +1,5 @@
 """Provides the helpers shared by the commands for tasks, the merge queue and the target branch."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Lets the user choose what happens next, by typing a letter."""
 
-from __future__ import annotations
-
 import sys
 from enum import Enum
 

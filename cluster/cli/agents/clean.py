@@ -1,7 +1,5 @@
 """Implements ``swoosh clean``, which shows the disk space that SWOOSH uses and removes unneeded data."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Handles the tasks of a council's plan for `swoosh tasks`, `swoosh task` and `swoosh review`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING

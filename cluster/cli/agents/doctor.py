@@ -1,7 +1,5 @@
 """Implements ``swoosh doctor``, which says whether agents can work on this machine, and how to fix any problems."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """Lets commands find a forge and its token, from options or from the settings that `swoosh up` has saved."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING

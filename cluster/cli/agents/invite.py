@@ -1,7 +1,5 @@
 """Implements ``swoosh invite``, which prints the command with which a colleague or another machine joins a project."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 If the user adds options of `swoosh up`, the command then runs `swoosh up` with them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from shlex import quote

@@ -5,8 +5,6 @@ Run as a program, this module starts the repository's nodes temporarily, for com
 stopped. See ``cluster.cli.common.own_nodes``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable

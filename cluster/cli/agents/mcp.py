@@ -1,7 +1,5 @@
 """Implements ``swoosh mcp``, which lets a coding agent take part through the Model Context Protocol."""
 
-from __future__ import annotations
-
 import shutil
 import socket
 import sys

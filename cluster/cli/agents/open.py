@@ -3,8 +3,6 @@
 For any other cluster, the command itself serves the page.
 """
 
-from __future__ import annotations
-
 import platform
 import tempfile
 from collections.abc import Callable

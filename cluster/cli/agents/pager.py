@@ -1,7 +1,5 @@
 """Uses the pager, the colours and the editor that the user has chosen for git."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -4,8 +4,6 @@ tasks.
 If `swoosh up` is not running, the command starts a `swoosh up` only for the planning, and stops it at the end.
 """
 
-from __future__ import annotations
-
 import shlex
 import signal
 import sys

@@ -4,8 +4,6 @@
 the edits are not lost if they contain a mistake, if the cluster refuses them, or if the command ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ Whoever reads that the agents are paused stops watching them. So these commands 
 in silence while the work is elsewhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any

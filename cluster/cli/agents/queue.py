@@ -1,7 +1,5 @@
 """Implements ``swoosh queue``, which shows the work that is being checked or waits to be merged."""
 
-from __future__ import annotations
-
 import click
 
 from cluster.agents.policy.reports.task_list import TASKS_FETCHED_PER_STATE

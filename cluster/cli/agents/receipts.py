@@ -2,8 +2,6 @@
 from a remote. It needs no cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 

@@ -2,8 +2,6 @@
 `swoosh up` from another terminal.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Implements the option ``--service`` of `swoosh up`, and the removal of that service by `swoosh stop`."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING

@@ -2,8 +2,6 @@
 subcommands of ``swoosh task`` such as ``answer``, ``stop`` and ``retry``.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

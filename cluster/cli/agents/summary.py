@@ -3,8 +3,6 @@
 On a terminal, it also draws a live summary of agents and tasks below those lines.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Callable, Sequence

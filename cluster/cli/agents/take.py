@@ -1,7 +1,5 @@
 """Implements ``swoosh take``, which puts merged work onto the user's branch. ``cluster.agents.take`` does the work."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Implements ``swoosh target reset``, ``rebuild`` and ``prune``. ``cluster.agents.merging`` does the work."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from typing import TYPE_CHECKING

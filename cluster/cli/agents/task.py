@@ -1,7 +1,5 @@
 """Implements ``swoosh task``, which shows a task and lets a person act on it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

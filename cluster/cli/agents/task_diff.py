@@ -1,7 +1,5 @@
 """Implements ``swoosh task diff``, which shows the changes made by the work on a task."""
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING, NamedTuple
 

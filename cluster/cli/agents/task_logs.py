@@ -1,7 +1,5 @@
 """Implements ``swoosh task logs``, which prints the transcript of an attempt, and can follow it as it grows."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """Implements ``swoosh tasks``, which lists the tasks of a project."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import click

@@ -3,8 +3,6 @@
 ``cluster.agents.local`` does the work.
 """
 
-from __future__ import annotations
-
 import shlex
 import sys
 from contextlib import suppress

@@ -2,8 +2,6 @@
 budget``, which sets limits on that usage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Implements ``swoosh task approve``, ``reject``, ``unmet`` and ``allow-push``, which are a person's verdicts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Checks the arguments of a command that will run on another machine, with that command's own parser."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 

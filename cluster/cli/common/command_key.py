@@ -1,7 +1,5 @@
 """Finds and loads the key with which a command signs and reads."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

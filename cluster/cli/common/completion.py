@@ -1,7 +1,5 @@
 """Completes the names of transitions, projects and tasks in a shell."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any

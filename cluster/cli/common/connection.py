@@ -3,8 +3,6 @@
 The decorator ``add_connection_options`` adds the command-line options that choose the cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 from collections.abc import Callable, Coroutine, Iterable, Sequence

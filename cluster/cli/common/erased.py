@@ -1,7 +1,5 @@
 """Builds the notice that tells a user that a project was erased, by whom and when."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Ends a command with one sentence and an exit code, instead of a traceback, when an expected error occurs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager

@@ -3,8 +3,6 @@
 A restored copy of a cluster's directory has the address and the keys of its original. Only the id tells them apart.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Shortens values and hashes for people to read."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from swoosh import canonical

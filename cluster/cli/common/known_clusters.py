@@ -13,8 +13,6 @@ cluster and key in any working directory, unless that directory is in a reposito
 agent's command does not sign as the user.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Collection, Iterable

@@ -1,7 +1,5 @@
 """Lets a command talk to one particular node, through an address that may lead to any (cluster/http/relay.py)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 from http import HTTPStatus
 

@@ -3,8 +3,6 @@
 Errors are red on a terminal, unless NO_COLOR is set. Other messages do not wait for the import of the library rich.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sized
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, NoReturn

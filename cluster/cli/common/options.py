@@ -1,7 +1,5 @@
 """Declares and reads the options and arguments that need no cluster, such as files and JSON objects."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any

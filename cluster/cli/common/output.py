@@ -3,8 +3,6 @@
 The library rich is imported only for a table that needs more than padding.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 from collections.abc import Iterable, Sequence

@@ -5,8 +5,6 @@ that runs the nodes temporarily, and shares that process with other commands.
 ``cluster.agents.local.temporary_nodes`` describes the process.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

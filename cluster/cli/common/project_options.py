@@ -1,7 +1,5 @@
 """Defines the options --project and --key, which name a command's project and the key with which it signs and reads."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 

@@ -3,8 +3,6 @@
 The nodes compute the status.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ Any value that one command prints can be passed to another command. For that, ``
 printed times, and ``expand_state_hash`` accepts shortened hashes.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, Any
 

@@ -3,8 +3,6 @@
 The coroutines ask while the event loop goes on, so that nodes keep running and Ctrl-C still works.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -4,8 +4,6 @@ That is not so if a log has entries that no node has applied, as after a crash, 
 nodes can decide about such entries, and they also explain any damage.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack, closing
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 Other routes, other parameters and all refusals are left to running nodes.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable
 from functools import cached_property

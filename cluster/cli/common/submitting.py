@@ -1,7 +1,5 @@
 """Sends a command's proposal, and adds to its outcome what only the command knows."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Reads the times that a user gives to a command, and says how it has read one that may not be what they meant."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 

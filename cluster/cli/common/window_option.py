@@ -1,7 +1,5 @@
 """Parses --windows, which says what defines the time windows of a new cluster's councils."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

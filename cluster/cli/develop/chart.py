@@ -2,8 +2,6 @@
 project.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

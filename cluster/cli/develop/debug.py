@@ -5,8 +5,6 @@ should contain a secret, but the file leaves the organisation. So all passwords 
 addition to the secrets that the secret policy forbids. If a node does not respond, the bundle says so.
 """
 
-from __future__ import annotations
-
 import io
 import re
 import tarfile

@@ -4,8 +4,6 @@ The module ``dev_folder`` creates the cluster's files, ``dev_cluster`` runs the 
 ``cluster.local_cluster.dev_record`` lets other commands find the cluster.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

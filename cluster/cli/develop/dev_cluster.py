@@ -1,7 +1,5 @@
 """Runs the three nodes, the helper and the sample of `swoosh dev`, and kills the leader on request."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Awaitable, Callable, Iterator, Sequence

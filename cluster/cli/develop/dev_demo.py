@@ -3,8 +3,6 @@
 The sample's `swoosh up` writes to a log, since its advice names folders and commands that are gone after the demo.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from enum import IntEnum

@@ -6,8 +6,6 @@
 * ``made-by-swoosh-dev`` marks the folder. `swoosh dev` never changes a non-empty folder without this marker.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 The sample is a `swoosh up` with a council, which uses the three nodes of `swoosh dev` as its cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Runs Graphviz to turn DOT text into SVG. Only drawings of the statechart need Graphviz; a node works without it."""
 
-from __future__ import annotations
-
 import subprocess
 
 from cluster.runtime.children import ChildProcess, ProcessGroupMode, StdioTarget

@@ -4,8 +4,6 @@ systems.
 The simulators are the programs in ``cluster/standins``, and the simulators of plugins.
 """
 
-from __future__ import annotations
-
 import click
 
 from cluster.cli import plugins

@@ -1,7 +1,5 @@
 """Implements ``swoosh bootstrap`` and ``swoosh restore``, which begin a cluster on empty disks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from functools import partial

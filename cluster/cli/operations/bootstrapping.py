@@ -4,8 +4,6 @@ The stores are recorded before any node gets an order, and all are prepared befo
 repeated, so the same procedure also finishes a bootstrap that was interrupted.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ that works for a current member: plain HTTP, TLS with the trusted authorities, a
 only a balancer can be reached, it asks each new node through that, and compares only whether it offers TLS.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ The command contacts no node. Its constants come from the measurements in docs/f
 they still match that page.
 """
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Certifies registered keys with an admin's signature, so that `swoosh audit` trusts what they sign."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from cluster.cli.common.connection import CommandConnection

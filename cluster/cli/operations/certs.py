@@ -1,7 +1,5 @@
 """Implements ``swoosh certs``, which manages the certificates with which members authenticate each other."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -2,8 +2,6 @@
 all nodes were wrong (swoosh/log_time.py).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

@@ -3,8 +3,6 @@
 The command changes no node. It can be run again after any interruption, and after each correction of the settings.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection
 from functools import partial

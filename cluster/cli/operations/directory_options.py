@@ -1,7 +1,5 @@
 """Provides the options and the error handling of the commands that work on a cluster's directory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

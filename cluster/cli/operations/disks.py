@@ -1,7 +1,5 @@
 """Prints the table of ``swoosh status`` that shows each node's disk usage, and when its disk will be full."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Implements ``swoosh events``, which prints what has happened to the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any

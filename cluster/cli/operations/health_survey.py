@@ -4,8 +4,6 @@ The verdict uses each node's own response, and never relies on what a single nod
 that no endpoint leads to is asked through one that has responded.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

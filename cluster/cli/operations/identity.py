@@ -3,8 +3,6 @@
 Changes go through the log, so they take effect at the same position on every node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any

@@ -7,8 +7,6 @@ two are created. This works only before the cluster has started. Once a member h
 store may have forgotten votes, and must return with ``serve --rejoin``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path

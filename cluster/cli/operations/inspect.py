@@ -1,7 +1,5 @@
 """Implements ``swoosh status``, ``health``, ``projects`` and ``state``, which print reports about a cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace

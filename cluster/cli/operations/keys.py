@@ -3,8 +3,6 @@
 A private key never leaves its file.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

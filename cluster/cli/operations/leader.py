@@ -4,8 +4,6 @@ A leader that is stopped with SIGTERM transfers its leadership by itself. This c
 running.
 """
 
-from __future__ import annotations
-
 import click
 
 from cluster.cli.common.connection import CommandConnection, add_connection_options

@@ -1,7 +1,5 @@
 """Implements ``swoosh license``, which writes the license file for a cluster that uses no license authority."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

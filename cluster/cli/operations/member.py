@@ -1,7 +1,5 @@
 """Implements ``swoosh member``, which lists and changes the nodes of a cluster."""
 
-from __future__ import annotations
-
 import click
 
 from cluster.cli.common.connection import CommandConnection, add_connection_options

@@ -5,8 +5,6 @@ The command keeps no state of its own. It reads the change's progress from the c
 already created in the cluster's directory. So the command can be run again after any interruption.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Keeps a cluster's directory in step with a change of members, and tells the operator what to start and stop."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from shlex import quote

@@ -3,8 +3,6 @@
 What that means for the files depends on the layout of the cluster's directory, and is in member_change_layouts.py.
 """
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable, Mapping

@@ -1,7 +1,5 @@
 """Implements ``swoosh move``, which moves the project of `swoosh up` to a cluster on servers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path

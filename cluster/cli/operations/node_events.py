@@ -1,7 +1,5 @@
 """Opens a node's history of events for the commands that work on its data directory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

@@ -3,8 +3,6 @@
 `swoosh dev` and `swoosh chaos` use this to wait until their cluster is ready.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from cluster.cli.operations.health_survey import ClusterHealthSurvey, fetch_health_of_endpoints

@@ -4,8 +4,6 @@ an admin intervene.
 Only the leader delivers records, so the command's requests are for that node.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

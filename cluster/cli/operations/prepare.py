@@ -1,7 +1,5 @@
 """Implements ``swoosh prepare``, with which the script ``apply`` of a cluster's directory begins."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from pathlib import Path

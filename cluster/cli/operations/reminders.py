@@ -3,8 +3,6 @@
 The report of a node that waits with an empty disk lacks these fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Any

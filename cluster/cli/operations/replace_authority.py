@@ -6,8 +6,6 @@ other at all times. The certificate files are the only record of progress. Repea
 so an interrupted command is simply run again. The old authority's key is not needed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Callable, Collection, Mapping

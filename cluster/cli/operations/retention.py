@@ -2,8 +2,6 @@
 finished tasks.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -5,8 +5,6 @@ which is never pruned. That also shows the invitations and agents from before st
 tie to their admin.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Implements ``swoosh salvage``, which lets a cluster's only node start again after damage to its store."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

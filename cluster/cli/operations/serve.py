@@ -8,8 +8,6 @@ its votes. So it waits for an admin (cluster/node/waiting.py), or stays down unt
 Without a configuration file, the variables of v1.0.0 describe a single node (cluster/cli/operations/single_node.py).
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import sys

@@ -2,8 +2,6 @@
 callers that do not send them and cannot be changed.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 import click

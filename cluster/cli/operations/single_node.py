@@ -10,8 +10,6 @@ the directories contain other files, the node does not start, and leaves those f
 gets its final name atomically, so an interrupted first start leaves no half-made node in use.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from dataclasses import replace

@@ -5,8 +5,6 @@ packed into one file (cluster/storage/backup.py). ``swoosh init --from-snapshot`
 existing node is never restored to a backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@
 `top` connects both to a terminal and a cluster. Nothing here changes the cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

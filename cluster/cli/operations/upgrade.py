@@ -4,8 +4,6 @@ statechart.
 Run the command from the new version of SWOOSH. It asks every node, because each reports only its own statecharts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import click

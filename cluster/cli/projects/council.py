@@ -5,8 +5,6 @@ members before it signs anything. A vote may be passed on in any way, since it i
 member set.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path

@@ -5,8 +5,6 @@ The erasure is one entry in the log. Each node then deletes its copies by itself
 command only watches, and may be interrupted and run again.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Any
 

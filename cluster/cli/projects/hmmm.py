@@ -1,7 +1,5 @@
 """Implements ``swoosh hmmm``, which submits HMMM messages from a file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Implements ``swoosh log``, which prints a project's history from the cluster and from the archive."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from itertools import chain, pairwise, takewhile

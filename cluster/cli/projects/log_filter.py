@@ -1,7 +1,5 @@
 """Selects the records that `swoosh log` prints, by time, signer and transition."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

@@ -4,8 +4,6 @@ A record has only some of its inputs. Where it lacks the subject, a guard's reas
 those reasons is hashed, and so never changes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any

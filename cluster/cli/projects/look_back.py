@@ -2,8 +2,6 @@
 which finds the log entry at which two copies of a cluster's data begin to differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable, Iterator
 from contextlib import AsyncExitStack
 from functools import partial

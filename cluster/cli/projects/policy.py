@@ -4,8 +4,6 @@ secrets with such a policy.
 Neither command needs a cluster.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

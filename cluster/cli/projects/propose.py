@@ -1,7 +1,5 @@
 """Implements ``swoosh propose``, which submits a transition, and ``swoosh explain``, which only shows its effect."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, NamedTuple

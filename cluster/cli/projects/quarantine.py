@@ -5,8 +5,6 @@ asks for confirmation, and names in its proposal exactly those findings and the 
 was added in the meantime, the release is refused.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Implements ``swoosh transitions``, which lists this version's transitions and their requirements."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterator
 from functools import cache

@@ -4,8 +4,6 @@ cluster.
 The command never repairs anything, and never opens a store that another process is using.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, ExitStack, contextmanager
 from pathlib import Path

@@ -3,8 +3,6 @@
 These programs may be killed and restarted at any time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Callable

@@ -4,8 +4,6 @@ With TLS, HAProxy shows the nodes' own certificate. It must read requests, in or
 callers, so it cannot simply pass connections on.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ A bundle is installed under a name that depends on its content, and never change
 no new file before its turn, and a service must restart exactly if its definition has changed.
 """
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ Compose's own secrets are either bind mounts that keep the user's ownership, or 
 each bundle of files becomes a volume, which only its recipients mount, read-only.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial

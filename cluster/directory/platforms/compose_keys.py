@@ -3,8 +3,6 @@
 The workstation may have no Docker to ask. A test compares these keys with the Compose Specification.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any

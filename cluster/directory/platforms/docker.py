@@ -4,8 +4,6 @@ The two differ in how files reach a container, in their networks, and in placeme
 deploy/apply/apply.sh.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Helm stores its values and manifests, so the files go into Secrets that the scri
 named after its content. So a running pod's files never change, and a change reaches the pods in a rollout.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Finds the values of the Helm chart that Kubernetes would refuse, or would silently ignore."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from decimal import Decimal

@@ -4,8 +4,6 @@ Private keys thus travel through a pipe, and are never copied into `generated/`.
 names of files in it, which become a tar archive. `--unseal` adds a sealed file in decrypted form.
 """
 
-from __future__ import annotations
-
 import argparse
 import io
 import sys

@@ -7,8 +7,6 @@ The script ``apply`` is the same on all platforms. In the cluster's directory, i
 ``REVISION_SCRIPT`` prints, and runs ``APPLY_SCRIPT``. Both scripts are run with `sh`, and get its arguments.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

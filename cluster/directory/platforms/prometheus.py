@@ -1,7 +1,5 @@
 """Writes the configuration with which Prometheus scrapes every node of a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 Each service has a stack file of its own, because `docker stack deploy` restarts all changed services of a file at once.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial

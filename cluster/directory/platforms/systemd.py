@@ -5,8 +5,6 @@ files, and lists them in a second inventory beside the user's. A cluster with a 
 the units, and its own users and folders, so clusters on one machine share only the system's packages.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Packs the installed SWOOSH into a wheel again, so that servers get the workstation's release without a clone."""
 
-from __future__ import annotations
-
 import io
 import re
 import zipfile

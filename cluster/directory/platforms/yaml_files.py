@@ -1,7 +1,5 @@
 """Reads the user's settings for a platform, and writes the input of the platform's tools."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches

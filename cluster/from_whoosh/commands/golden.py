@@ -2,8 +2,6 @@
 another system, such as a SWOOSH cluster, with that recording.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Implements ``swoosh rollout``, which replaces a running WHOOSH part by part (docs/whoosh.md)."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

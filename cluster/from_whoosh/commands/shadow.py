@@ -1,7 +1,5 @@
 """Implements ``swoosh shadow``, which shows how far SWOOSH agrees with the WHOOSH that it will replace."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

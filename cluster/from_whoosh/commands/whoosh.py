@@ -1,7 +1,5 @@
 """Implements ``swoosh whoosh``, which copies WHOOSH's data into a cluster, and back."""
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Encodes a board's changes and excerpts, and pages of a council's tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from heapq import nsmallest
 from itertools import islice

@@ -1,7 +1,5 @@
 """Describes a project's place in the statechart, and the steps that may come next."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Builds the rows of `GET /projects`, and the fields of a project's status."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 
 from swoosh import state

@@ -1,7 +1,5 @@
 """Builds pages of WAL records and Decision Records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

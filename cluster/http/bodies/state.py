@@ -1,7 +1,5 @@
 """Encodes the regions of a project for `GET /state`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec

@@ -5,8 +5,6 @@ with 501 (docs/whoosh.md). The module `adapter` has the code that all routes sha
 requests, one module for each kind of object. Rules that the statechart's guards enforce must not be repeated here.
 """
 
-from __future__ import annotations
-
 from weakref import WeakValueDictionary
 
 from aiohttp import web

@@ -10,8 +10,6 @@ response, from any node. A copy that arrives in a later generation is told from 
 state, and never propose one request under two keys.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial

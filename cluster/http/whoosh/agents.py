@@ -4,8 +4,6 @@ An agent is stored as a fact that this node signs. The fact says when an authori
 expires unless the agent sends something, or passes the leader's health check (providers/agents.py).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any, NamedTuple

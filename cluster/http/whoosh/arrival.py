@@ -5,8 +5,6 @@ sockets know that time. Elsewhere, a node only knows when it last ran. The age i
 members, because any of them may have stamped a recent step, and this node's own clock may be wrong.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import AsyncIterator

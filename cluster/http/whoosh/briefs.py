@@ -1,7 +1,5 @@
 """Handles Design Briefs, which are Gitea issues that start a project with a council."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from aiohttp import web

@@ -6,8 +6,6 @@ asks agents to claim roles, and the cluster's members vote (cluster/node/automat
 holds the profile of the claimed role.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from itertools import product
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ These values only inform the agents. No rule depends on them, so they must never
 that is too large or contains a secret is left out, and the response has a warning about it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -6,8 +6,6 @@ The sources from which a project's content is ingested are the addresses that a 
 An issue is not a source.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache, partial

@@ -4,8 +4,6 @@ issue_order.py has the rules. An event is marked as processed only afterwards, s
 has begun. An event without a time is not recorded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

@@ -5,8 +5,6 @@ their newest event. An event may act on a property as long as the newest value i
 supplies what no newer event contradicts.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from msgspec.structs import replace

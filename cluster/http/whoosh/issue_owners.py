@@ -1,7 +1,5 @@
 """Finds the project that has taken an issue, so that no webhook gives the issue to a second one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Parses an issue from `POST /api/v1/tasks/ingest` or a webhook, and turns it into a task."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

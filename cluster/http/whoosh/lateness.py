@@ -4,8 +4,6 @@ the request was sent.
 Nothing here reads a clock. All times are in the log's time, in milliseconds.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Serves WHOOSH's routes that create, list and read projects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

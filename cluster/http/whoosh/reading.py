@@ -1,7 +1,5 @@
 """Helps WHOOSH's read routes to find a project, to paginate, and to name agents."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import wraps
 from typing import Any

@@ -1,7 +1,5 @@
 """Tells a project's repository from others by the id in a webhook, and records its new name."""
 
-from __future__ import annotations
-
 from aiohttp import web
 
 from cluster.agents.forges.webhooks import IssueEvent

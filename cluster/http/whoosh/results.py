@@ -3,8 +3,6 @@
 Nothing here refuses a request. A warning names each value that cannot be stored as it was sent.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 A slow clock looks like a delay. So each time is compared with the recent requests of the same sender.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 A team is another name for a project and its council.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from functools import partial

@@ -3,8 +3,6 @@
 The response is a 501 with the reason and an alternative, in the error format of v1.0.0.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from aiohttp import web

@@ -16,8 +16,6 @@ may have the forge deliver an event again. The repeated event has the same body,
 Irrelevant events get a 200, however long they are, because GitLab disables a webhook after four errors.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -6,8 +6,6 @@ The agent really edits files and runs commands, and reports these actions in the
 agent does. It uses only the standard library, so that it starts quickly.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -7,8 +7,6 @@ A task's acceptance command must fail before the work and pass after it. Runners
 from a step that contains the command and that an operator has signed.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, Any, Protocol

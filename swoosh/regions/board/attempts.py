@@ -4,8 +4,6 @@ The step that ends a claim also records its attempt. Reviews are recorded by a s
 report of an agent that has lost its claim.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

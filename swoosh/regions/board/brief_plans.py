@@ -4,8 +4,6 @@ goals.py adds the plan's tasks. This module does what only the plan for a brief 
 task that verifies the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import count
 

@@ -4,8 +4,6 @@ Each has the guards and the effect of an operator's own verdict. As in forge_eve
 and takes effect once for each comment. It cannot edit a plan, and so activates no command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Takes a council's design brief through its revisions, plans and verifications. ``swoosh.briefs`` has the overview."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, Protocol
 

@@ -3,8 +3,6 @@
 A merger records each check before it acts on the result, so that another merger can go on where it has stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

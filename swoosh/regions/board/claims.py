@@ -3,8 +3,6 @@
 A claim lasts until a time that its owner extends with heartbeats. Whoever claims a task becomes one of its authors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 Only claims depend on the cycle. Heartbeats, results, questions and verdicts are taken in any phase and window.
 """
 
-from __future__ import annotations
-
 from msgspec import UNSET, UnsetType
 
 from swoosh.board_council import BoardCouncil, ClaimObstacle

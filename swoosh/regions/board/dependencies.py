@@ -1,7 +1,5 @@
 """Follows the dependencies between tasks, and finds cycles in them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from swoosh.state import BoardTask

@@ -3,8 +3,6 @@
 A task's instructions can change only while nobody works on the task, because work in progress is based on them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any, Protocol
 

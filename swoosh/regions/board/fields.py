@@ -1,7 +1,5 @@
 """Defines the types of the fields that several inputs of the board have, and checks their form."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

@@ -5,8 +5,6 @@ follows, and the commits with which the user has taken merged work. A rebuilt ta
 afterwards, as after a reset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

@@ -5,8 +5,6 @@ rules cannot know. Each step names the events that it acts on, and the task reme
 once, however many drivers read it and however often they restart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any, Protocol
 

@@ -4,8 +4,6 @@ A goal is a task whose submission proposes other tasks. They are added when the 
 that only the planner has named becomes the task's ``proposed_acceptance``, which nobody runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated
 

@@ -3,8 +3,6 @@
 Nodes do not see a commit's paths or content. So whoever is about to merge or push it looks, and reports here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

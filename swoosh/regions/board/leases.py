@@ -1,7 +1,5 @@
 """Ends the leases of runners and pools of agents whose heartbeats have stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

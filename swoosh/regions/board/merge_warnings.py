@@ -4,8 +4,6 @@ No guard or effect outside this module reads the warnings. They are in the log s
 machine and after a merger has ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

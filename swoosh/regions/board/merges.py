@@ -1,7 +1,5 @@
 """Records that accepted work has been merged, or why it has to wait."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Carries messages from people to the agent that works on a task, and to every agent that works on the task later."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Protocol
 

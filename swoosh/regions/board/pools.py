@@ -1,7 +1,5 @@
 """Records which pools of agents are currently available to take tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

@@ -4,8 +4,6 @@ A pull request has commits of its own, which a driver makes from the submission.
 driver can tell them from those of people, put them below a dependent task, and compare them with what was merged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any, Protocol
 

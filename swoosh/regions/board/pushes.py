@@ -4,8 +4,6 @@ A worker submits finished work even if it cannot push the commit, so that no age
 stays on the worker's machine, which pushes it as soon as it is able and allowed to, and then reports the push.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

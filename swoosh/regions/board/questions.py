@@ -4,8 +4,6 @@ An agent can ask in two ways. If it gives its task back with a question, the tas
 makes a request, it keeps its claim and waits for the answer while it runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

@@ -5,8 +5,6 @@ unfinished task, or has the guard ``task_kept``. An effect that may change other
 ``keep_removed_tasks_empty``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Annotated, Any
 

@@ -1,7 +1,5 @@
 """Records which repository at a forge a project works on. Its id stays when it is renamed or transferred."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

@@ -6,8 +6,6 @@ A conflict counts as a failure only if an earlier attempt has had the same one. 
 so a target that keeps moving is not the cause.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any, Protocol
 

@@ -11,8 +11,6 @@ The outcomes that do not count as a failure are limited too; see retries.py. Whi
 neither renew its claim nor submit, so an attempt that ends then uses up nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

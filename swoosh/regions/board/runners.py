@@ -4,8 +4,6 @@ Being active grants no right. It only keeps two machines from paying for the sam
 active for a moment, the guards of their other steps still accept each step once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

@@ -1,7 +1,5 @@
 """Changes the board's settings, which the state calls its rules. ``TaskRules`` explains each."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

@@ -4,8 +4,6 @@ A pause only keeps agents from claiming. The agents that are running read the bo
 tasks back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

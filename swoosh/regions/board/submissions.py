@@ -7,8 +7,6 @@ WHOOSH's callers send no heartbeats while they work, and so may lose their claim
 somebody else has claimed the task since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, Protocol
 

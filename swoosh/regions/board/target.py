@@ -4,8 +4,6 @@ The log decides what the target is. A merger records each move of the branch, so
 loses merged work. A reset is recorded first, and the branch follows afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

@@ -1,7 +1,5 @@
 """Finds and stores tasks, and makes the small changes to a task that the rules of many subjects need."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from msgspec import UNSET, UnsetType

@@ -5,8 +5,6 @@ attempt's end. No claim is accepted while a budget is spent. A task that has spe
 would otherwise be OPEN.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 

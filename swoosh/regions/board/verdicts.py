@@ -4,8 +4,6 @@ A verdict names the commit that it is about, so nobody accepts what they have no
 task, unless they are an operator.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, Protocol
 

@@ -3,8 +3,6 @@
 In these statecharts, only a transition renews a lease, and every review at a forge counts as a failed attempt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import count
 from typing import Annotated, Any, Protocol

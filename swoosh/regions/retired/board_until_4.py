@@ -1,7 +1,5 @@
 """Holds the board's rules that no statechart after version 4 names. Never edit them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Annotated, Any
 

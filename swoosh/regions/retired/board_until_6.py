@@ -1,7 +1,5 @@
 """Holds the board's rules that statechart 6 was the last to name. Never edit them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

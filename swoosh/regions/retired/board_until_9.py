@@ -1,7 +1,5 @@
 """Holds the rules of the board that no statechart after version 9 names. Never edit them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Annotated, Any
 

@@ -1,7 +1,5 @@
 """Holds the rules for recovery that no statechart after version 2 names. Never edit them."""
 
-from __future__ import annotations
-
 from swoosh import quorum
 from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.guards import is_revoked

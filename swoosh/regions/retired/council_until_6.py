@@ -1,7 +1,5 @@
 """Holds the council's rules that no statechart after version 6 names. Never edit them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any
 

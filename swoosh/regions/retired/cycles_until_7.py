@@ -1,7 +1,5 @@
 """Holds the rules for a council's cycle that no statechart after version 7 names. Never edit them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swoosh import budgets

@@ -1,7 +1,5 @@
 """Holds the rules for a council's plan that no statechart after version 6 names. Never edit them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Holds the rule for ingestion that no statechart after version 2 names. Never edit it."""
 
-from __future__ import annotations
-
 from swoosh import facts
 from swoosh.catalog import Context, Verdict, passed, refused, retired
 from swoosh.guards import said

@@ -1,7 +1,5 @@
 """Holds the rules for ingestion that no statechart after version 8 names. Never edit it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Protocol
 

@@ -1,7 +1,5 @@
 """Holds the inputs for creating a project that no statechart after version 5 names. Never edit them."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta

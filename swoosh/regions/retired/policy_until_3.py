@@ -1,7 +1,5 @@
 """Holds the rules for quarantines that no statechart after version 3 names. Never edit them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Holds the rules of ``@cluster`` that no statechart after version 8 names. Never edit them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """These values say which agents are available, and whether a person has paused them."""
 
-from __future__ import annotations
-
 from msgspec import UNSET, UnsetType
 
 from swoosh.state.base import StateValue

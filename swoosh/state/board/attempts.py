@@ -1,7 +1,5 @@
 """These values record how the attempts at a task have ended, and why the task waits."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

@@ -1,7 +1,5 @@
 """These values say what a council's design brief asks for, and how much of it a member has found to be met."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from msgspec import UNSET, UnsetType

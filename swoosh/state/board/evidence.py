@@ -1,7 +1,5 @@
 """These values record the test runs of a submission, and the findings that follow from them."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from swoosh.state.base import StateValue

@@ -2,8 +2,6 @@
 into their own branch.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from swoosh.state.base import StateValue

@@ -1,7 +1,5 @@
 """These values record the target branch, its checks, and the warnings of mergers."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

@@ -1,7 +1,5 @@
 """These values record what people and agents tell and ask each other about a task."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from swoosh.state.base import StateValue

@@ -1,7 +1,5 @@
 """These values say where a task comes from (a plan file, a goal or an issue), and how soon it should begin."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swoosh.state.base import StateValue

@@ -1,7 +1,5 @@
 """These values record a task's pull request, and which events at the forge have been handled."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

@@ -1,7 +1,5 @@
 """These values say why a submission has not reached the shared remote."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

@@ -1,7 +1,5 @@
 """The region ``tasks`` is the board. It has a project's tasks, and the rules by which they are merged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

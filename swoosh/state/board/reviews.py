@@ -1,7 +1,5 @@
 """These values record the reviews of a task's submissions."""
 
-from __future__ import annotations
-
 import msgspec
 
 from swoosh.state.base import StateValue

@@ -1,7 +1,5 @@
 """These values record a project's runners: the machines that run its agents and deliver their work."""
 
-from __future__ import annotations
-
 from msgspec import UNSET, UnsetType
 
 from swoosh.state.base import StateValue

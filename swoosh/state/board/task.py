@@ -1,7 +1,5 @@
 """A ``BoardTask`` has everything that the log knows about one task on the board."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """These values count the tokens and money that agents have used, and set limits to them."""
 
-from __future__ import annotations
-
 from swoosh.state.base import StateValue
 
 

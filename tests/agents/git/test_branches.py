@@ -1,7 +1,5 @@
 """No work on a task is overwritten, and no branch moves that somebody has checked out. With a remote it is the same."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The files that agents read get what they lack, and keep all that they have."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from pathlib import Path

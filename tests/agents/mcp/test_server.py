@@ -1,7 +1,5 @@
 """The tools reach an agent through the Model Context Protocol, with the official client."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator

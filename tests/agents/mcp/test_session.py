@@ -1,7 +1,5 @@
 """What an agent reads when it takes part by tools: every answer says what is so, and what to do next."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import AsyncIterator

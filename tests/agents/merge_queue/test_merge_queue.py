@@ -1,7 +1,5 @@
 """Accepted work reaches the target branch exactly once, whatever happens to the merger, and nobody's files change."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

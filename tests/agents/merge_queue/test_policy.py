@@ -1,7 +1,5 @@
 """The merge queue's decisions, played through with the statechart's own record of checks and no git."""
 
-from __future__ import annotations
-
 import random
 from hashlib import sha1
 

@@ -1,7 +1,5 @@
 """Notifications: what they say, and that each event is sent once. tests/system/page/test_server.py sends real ones."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from functools import partial

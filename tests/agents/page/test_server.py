@@ -1,7 +1,5 @@
 """The page server in this process, on the real statechart: who may use it, its actions, and what it passes on."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from itertools import count

@@ -1,7 +1,5 @@
 """Makes merge commits with receipts in memory, and audits them."""
 
-from __future__ import annotations
-
 import hashlib
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """What an audit accepts and rejects, on commits that exist only in memory."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """`swoosh helper` without a cluster: what it does when answers are missing."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """`swoosh up` before it starts anything. tests/system/test_up.py has the rest."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """What someone at a terminal meets: tokens, named clusters, unknown names, interruptions and completion."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

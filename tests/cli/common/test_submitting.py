@@ -1,7 +1,5 @@
 """If the admin's key lacks a role, the refusal names the key in the cluster's directory that has the role."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

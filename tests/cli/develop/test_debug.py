@@ -1,7 +1,5 @@
 """`swoosh debug bundle`: its content, and the removal of secrets."""
 
-from __future__ import annotations
-
 import io
 import json
 import tarfile

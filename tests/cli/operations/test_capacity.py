@@ -1,7 +1,5 @@
 """`swoosh plan-capacity` plans with the figures of the manual."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

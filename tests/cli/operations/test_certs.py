@@ -1,7 +1,5 @@
 """`swoosh certs` and `swoosh license`: what expires is shown and renewed with the files that `init` made."""
 
-from __future__ import annotations
-
 import errno
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Commands that need no running node: init, keys, and the summary of node reports in status."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Reading `swoosh.toml` and the variables that override it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from ipaddress import ip_network

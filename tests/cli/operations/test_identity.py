@@ -1,7 +1,5 @@
 """``swoosh identity``: who may sign."""
 
-from __future__ import annotations
-
 import json
 import re
 from functools import partial

@@ -1,7 +1,5 @@
 """`swoosh keys`: sealing secrets, listing recipients, and rotation, which may be interrupted at any point."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

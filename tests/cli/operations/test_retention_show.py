@@ -1,7 +1,5 @@
 """`swoosh retention show` names the time without a leader, but not the delay of a commit."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

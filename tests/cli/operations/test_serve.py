@@ -1,7 +1,5 @@
 """What `swoosh serve` says, in one line, when it cannot start."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import socket

@@ -1,7 +1,5 @@
 """`swoosh serve` with only the variables of v1.0.0: it creates a node once, and never replaces a lost store."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """``swoosh snapshot save``: where a backup is written, and when it counts as finished."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import sys

@@ -1,7 +1,5 @@
 """`swoosh status` learns of every member from one node."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`swoosh top`: what the keys do, and what is drawn."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from rich.console import Console

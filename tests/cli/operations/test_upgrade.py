@@ -1,7 +1,5 @@
 """``swoosh upgrade``: what it advises in each situation. tests/system/test_upgrade.py runs it on real nodes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

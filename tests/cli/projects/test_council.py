@@ -1,7 +1,5 @@
 """``swoosh council`` and ``swoosh hmmm`` with a test node: signing, collecting, certifying and sending votes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``swoosh explain`` with a test node: it shows what a transition would do, and changes nothing."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

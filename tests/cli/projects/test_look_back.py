@@ -1,7 +1,5 @@
 """``swoosh state --at``, ``diff`` and ``bisect``."""
 
-from __future__ import annotations
-
 import json
 from contextlib import closing
 from pathlib import Path

@@ -2,8 +2,6 @@
 network; the repositories are real, too.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

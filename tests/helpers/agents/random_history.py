@@ -3,8 +3,6 @@
 A step `squash` is the method `_squash`. A git command that meets a conflict is aborted.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A story whose user squashes, rebases and purges with real git, and answers SWOOSH's questions."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.agents.following.rebuild_request import request_target_rebuild

@@ -3,8 +3,6 @@
 The board is a real one on one machine, and the real client talks to a forge in memory. Git is the simulation's fake.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import asynccontextmanager

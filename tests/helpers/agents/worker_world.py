@@ -5,8 +5,6 @@ changes between a worker's read and its proposal. The clock moves when a worker 
 proposal.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Callable, Mapping
 from itertools import cycle

@@ -1,7 +1,5 @@
 """A user with a home folder and a repository of their own, in which agents get workspaces."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Unpacks the archives of released samples, which are our own."""
 
-from __future__ import annotations
-
 import tarfile
 from pathlib import Path
 

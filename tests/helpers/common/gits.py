@@ -1,7 +1,5 @@
 """Git repositories for tests: normal ones made with the git program, and invalid ones made object by object."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterable, Mapping

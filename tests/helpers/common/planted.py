@@ -3,8 +3,6 @@
 RocksDB's interface hides deleted and overwritten rows. So this decompresses every block of a table file by itself.
 """
 
-from __future__ import annotations
-
 import gzip
 import zlib
 from collections.abc import Iterator

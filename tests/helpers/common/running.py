@@ -1,7 +1,5 @@
 """Runs coroutines next to a test on the same event loop, and ends them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Another user than root, for tests of who may use a file. The tests may run as root or as an ordinary user."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A web application on a free port of this machine."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """Electors: nodes that may vote, as after `swoosh init`, what they vote on, and their votes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

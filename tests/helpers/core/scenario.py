@@ -23,8 +23,6 @@ on, as they are. Output is written with the same names; other hashes
 are left out. `why` prints the reasons of guards that held.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator

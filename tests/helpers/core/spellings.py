@@ -1,7 +1,5 @@
 """A second implementation of the forms of a signer, written from the specifications and not from the product."""
 
-from __future__ import annotations
-
 import base64
 
 ALPHABET = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"

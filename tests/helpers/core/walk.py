@@ -4,8 +4,6 @@ One function per transition makes inputs that have a good chance to be accepted 
 not part of a walk. The moves do not avoid bad states, because the property test looks for these.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from random import Random

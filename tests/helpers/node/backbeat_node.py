@@ -1,7 +1,5 @@
 """One machine alone, the BACKBEAT provider of its node, and a broker in memory, on a clock that tests move."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Sequence

@@ -1,5 +1,3 @@
 """Names the points at which a test can interrupt a node's cleanup after an erasure."""
 
-from __future__ import annotations
-
 FAILPOINTS = ("waiting", "snapshot", "log", "compacting", "compacted", "files", "replaced")

@@ -1,7 +1,5 @@
 """Secrets for nodes in tests, sealed as an operator would."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cluster.directory.files import RECIPIENTS_FILE_NAME

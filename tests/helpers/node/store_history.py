@@ -5,8 +5,6 @@ in it: collections that grow and shrink, facts, votes, a batch under one signatu
 refusal that entered the log, and no-ops of Raft.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import NamedTuple
 

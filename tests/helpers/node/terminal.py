@@ -1,7 +1,5 @@
 """`swoosh` as somebody types it, and a node that it can ask."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager

@@ -4,8 +4,6 @@ Questions to other members reach their handlers without HTTP. tests/node/test_fo
 the way.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterable, Callable, Iterable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """A member's peer port, and another member's way to it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any

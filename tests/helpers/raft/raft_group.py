@@ -3,8 +3,6 @@
 `Cluster(seed)` runs `Raft` with a state machine that records what it applies. group.py runs whole nodes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import random

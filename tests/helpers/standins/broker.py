@@ -1,7 +1,5 @@
 """A message broker in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Disks that lack something: room for more, a way to sync directories, or what was not synced before a power cut."""
 
-from __future__ import annotations
-
 import errno
 import os
 import resource

@@ -5,8 +5,6 @@ https://docs.github.com/en/webhooks/webhook-events-and-payloads#issues
 https://docs.gitlab.com/user/project/integrations/webhook_events/#work-item-events
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import zlib

@@ -5,8 +5,6 @@ then with a few words, or with the error that the real service sends. It is also
 which it notes and does not reach.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -4,8 +4,6 @@ The receiver is the real one (cluster/helper/receiver.py); only its disk and the
 was sent arrives even if its caller dies meanwhile. The answer is then dropped.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A program named `claude` that needs no model: it runs a shell script, and prints Claude Code's stream-json events."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """A scripted environment for the SDK: prepared answers to its requests, a bad network, and a clock that never waits."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass, field

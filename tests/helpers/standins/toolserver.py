@@ -7,8 +7,6 @@ the SDK's first major version does in either case), ``modern`` has no handshake.
     python -m tests.helpers.standins.toolserver --port 8800
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

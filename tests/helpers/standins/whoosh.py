@@ -1,7 +1,5 @@
 """The simulated WHOOSH, which notes its requests and may answer some of them wrongly."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -3,8 +3,6 @@
 Each repository belongs to `ada`. `grace` may write to it, and `eve` is a stranger. None of them is an admin of Gitea.
 """
 
-from __future__ import annotations
-
 import atexit
 import base64
 import itertools

@@ -1,7 +1,5 @@
 """For commands of the manual: a network in which the ports of its examples are free, and the program they name."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """A person's machine with a clone of a repository at a forge, and `swoosh` and a scripted `claude` on its PATH."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """A real `swoosh up` on a scratch repository, and a browser tab on its page. tests/system/page has them as fixtures."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

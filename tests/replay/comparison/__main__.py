@@ -1,7 +1,5 @@
 """Gives the same generated logs to a released commit and to the working tree, and reports each difference."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import subprocess

@@ -7,8 +7,6 @@ Each log favours one subject and a random choice of its transitions, because the
 runs of similar steps. Signatures are made up, since they are verified before an entry is written.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from contextlib import suppress

@@ -3,8 +3,6 @@
 The released commit and the working tree both run this file, so it may use only what both have.
 """
 
-from __future__ import annotations
-
 import lzma
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

@@ -4,8 +4,6 @@ So every field occurs, in every version of the inputs. Most values fit the prese
 would refuse nearly everything. Values come from small sets, so that commits, reasons and names often come again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import cache
 from random import Random

@@ -5,8 +5,6 @@ The tests of a module share one browser, and so one event loop. A module that us
     pytestmark = pytest.mark.asyncio(loop_scope="module")
 """
 
-from __future__ import annotations
-
 import pytest
 import pytest_asyncio
 from playwright.async_api import async_playwright, expect

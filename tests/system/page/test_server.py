@@ -1,7 +1,5 @@
 """The page server and the notifications of a real `swoosh up`, and `swoosh open`."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 

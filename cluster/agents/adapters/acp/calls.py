@@ -1,7 +1,5 @@
 """Tracks the state of one tool call. An agent reports it in updates, each of which replaces some earlier fields."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass, field, replace
 

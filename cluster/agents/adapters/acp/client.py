@@ -3,8 +3,6 @@
 It offers neither files nor terminals. SWOOSH runs outside the sandbox, so the agent has to use its own tools.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from acp import RequestError, schema

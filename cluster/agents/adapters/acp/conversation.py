@@ -5,8 +5,6 @@ message begins the next one. Some agents forget a cancelled turn altogether, so 
 message.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """Presents an agent's form (an ACP elicitation) to a person, as one question for each field."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from contextlib import suppress

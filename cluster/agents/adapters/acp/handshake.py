@@ -1,7 +1,5 @@
 """Checks for `swoosh doctor` whether a command speaks ACP. It sends no prompt, and so uses no tokens."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from tempfile import TemporaryDirectory

@@ -5,8 +5,6 @@ project's tools, and commands that only read the workspace. This spares people q
 agent, because an agent that may edit the tests and run the check can run anything. Only the sandbox limits the agent.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

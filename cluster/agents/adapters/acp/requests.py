@@ -3,8 +3,6 @@
 An agent may make several requests at once, but a person sees only one request at a time.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from itertools import count

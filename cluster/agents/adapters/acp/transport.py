@@ -2,8 +2,6 @@
 supervises itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import suppress

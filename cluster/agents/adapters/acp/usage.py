@@ -3,8 +3,6 @@
 The protocol's usage messages are still drafts, and agents fill them in differently.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

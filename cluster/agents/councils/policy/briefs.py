@@ -1,7 +1,5 @@
 """Decides which brief a file belongs to, which tasks are its work, and which edits of a brief are a revision."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from graphlib import TopologicalSorter

@@ -5,8 +5,6 @@ task, which only the scheduler knows. It ends a phase at once if that frees othe
 next cycle. A plan is locked only if its cycle has work to do, so an idle project takes no steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from dataclasses import dataclass
 from typing import Any

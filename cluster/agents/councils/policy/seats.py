@@ -3,8 +3,6 @@
 An absent member keeps its seat until a replacement claims it, so the other members can keep working.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from swoosh.board_council import BoardCouncil, CouncilSeat, SeatAttendance

@@ -1,7 +1,5 @@
 """Decides whether a change of a file concerns only its comments. In doubt, it concerns more."""
 
-from __future__ import annotations
-
 import re
 import tokenize
 

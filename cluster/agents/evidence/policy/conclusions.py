@@ -4,8 +4,6 @@ A finding claims only what a test run has shown. A run with an unknown result gi
 which says that the result is unknown.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Analyzes a submission's diff: which test runs would be informative, and which findings need no run."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -5,8 +5,6 @@ or a list of packages. A suspect file is put back, and the check runs again. Its
 that run means: the work waits for a person, or a finding names the file.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum, auto
 from posixpath import basename, dirname
 

@@ -1,7 +1,5 @@
 """Assigns the changed source files and the tests of a submission to their packages."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The code under test can write anything into the report and the output. So no par
 pattern takes quadratic time.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

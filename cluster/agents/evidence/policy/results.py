@@ -1,7 +1,5 @@
 """Defines the result of running a command on one set of files, and extracts the output that explains a failure."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 

@@ -3,8 +3,6 @@
 This only reads text, so it misses a name that a script computes. file_roles.py does not rely on it being complete.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -6,8 +6,6 @@
 - If it is unclear whether the user wants some work, the target stays, and a person is asked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -5,8 +5,6 @@ history shows whether a commit came from the user's branch, which has dropped it
 by hand.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ Applying a change needs git, which a policy cannot run. So the search is a gener
 sent its result.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple

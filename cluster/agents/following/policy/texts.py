@@ -3,8 +3,6 @@
 Each warning names the commands that solve the problem.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.agents.following.policy.work import TargetChange, UnclearWorkReason

@@ -7,8 +7,6 @@ is a change too, and so are the edits that somebody has made within a merge comm
 as changes, so a commit that the user has dropped is not applied again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from enum import StrEnum

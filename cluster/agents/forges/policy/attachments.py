@@ -3,8 +3,6 @@
 An address in a text never gets the token as it is written. Only the parts that a pattern here has matched are used.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Describes the rules that a pull request must satisfy before a forge merges it into a branch."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -5,8 +5,6 @@ it. SWOOSH therefore begins each comment with a hidden marker. Anybody can copy 
 comments whose authors have write access.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

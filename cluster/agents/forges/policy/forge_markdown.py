@@ -4,8 +4,6 @@ Diagrams, blocks of formulas, footnotes and front matter become a ``GAP``, since
 or not by every forge.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise, takewhile
 from typing import Any, NamedTuple

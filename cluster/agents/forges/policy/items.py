@@ -8,8 +8,6 @@ the same second, or at GitLab a comment in the same minute. To catch such change
 before that timestamp, and advances with each read until no further change can share the timestamp.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 

@@ -4,8 +4,6 @@ The error is rarely at the end of the log. After the failed step, a CI runner up
 and cleans up. And within the failed step, many test runners continue for a long time after a failure.
 """
 
-from __future__ import annotations
-
 import re
 
 from cluster.common.text import strip_terminal_effects

@@ -4,8 +4,6 @@ An attempt's permissions, the prompt's list of omissions and the notices at the 
 Something that is withheld is a part too, without text. trust.py makes the parts for texts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Tells people at the forge what their agents get from outsiders, and what agents do not get."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.agents.forges.policy.material import Material, OmissionCause, PartKind

@@ -1,7 +1,5 @@
 """Recognizes a mention of SWOOSH's account, and chooses the collaborator whom SWOOSH mentions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """Decides how often a forge is polled for changes, and how often SWOOSH may write to it."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

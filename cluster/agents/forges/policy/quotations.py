@@ -5,8 +5,6 @@ an outsider's text, also if nothing shows where it came from. "Reference in new 
 it only with a line below it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Only what is displayed counts. A quotation holds somebody else's words, so its links and names are not the writer's.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from functools import lru_cache

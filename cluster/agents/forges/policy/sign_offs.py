@@ -1,7 +1,5 @@
 """Removes what a mail program or politeness adds below a comment. Any other text stays, since it may be a condition."""
 
-from __future__ import annotations
-
 import re
 
 _THANKS_PATTERN = re.compile(

@@ -5,8 +5,6 @@ repository. Issues, comments, reviews and webhooks all go through ``decide_agent
 evidence.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence, Set
 from dataclasses import dataclass, replace

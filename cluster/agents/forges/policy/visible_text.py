@@ -5,8 +5,6 @@ as Markdown again. No source is copied. What no forge displays is *hidden text*.
 drawing, leaves a *gap*, whose place is marked.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Decides what SWOOSH writes on the issue of a brief. The rules of status_comment.py apply."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate
 

@@ -3,8 +3,6 @@
 As in decision.py, a step is due as long as the board lacks its effect, so it does not matter when a helper looks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from enum import Enum, auto
 

@@ -4,8 +4,6 @@ A comment is decided once: its step or its reply is followed by an entry among t
 author has seen follows from the order of the comments, so no clocks are compared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import assert_never
 

@@ -4,8 +4,6 @@ Each closing drops the task only once, so that a person can retry the task on th
 ``is_pull_merged`` says that the task's pull request is merged, by the forge or by a push of its change.
 """
 
-from __future__ import annotations
-
 from cluster.agents.forges.policy.items import ForgeEvent, ForgeEventKind
 from cluster.agents.issues.policy.issue_tasks import (
     CLOSED,

@@ -4,8 +4,6 @@ A command counts only at the start of the author's own words. One that is quoted
 nothing. It is recognized all the same, so that its author is told, and so that it is not taken as an answer.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from difflib import get_close_matches

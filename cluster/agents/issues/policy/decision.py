@@ -7,8 +7,6 @@ the first step that the cluster has not refused, reads the board, and asks for t
 The rules for each kind of step are in closing.py, task_text.py and task_comments.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.agents.issues.policy.closing import decide_close_or_reopen_step, decide_step_for_missing_issue

@@ -5,8 +5,6 @@ wanted_files.py about their attachments. This module puts the results together. 
 withheld part, so that the prompt can say so.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Checks a downloaded attachment, removes its secrets, and gives it a safe name. Nothing is unpacked."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from collections.abc import Collection

@@ -5,8 +5,6 @@ project leaves the issue alone. A runner posts that comment before it takes the 
 do so at once. That happens if a repository has got a second project under a new name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.agents.issues.policy import (

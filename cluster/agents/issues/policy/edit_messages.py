@@ -1,7 +1,5 @@
 """Turns an edit of an issue into a message, since a task's text cannot change while agents have the task."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from difflib import SequenceMatcher
 

@@ -1,7 +1,5 @@
 """Holds everything from which the steps and writes for one issue are decided."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property

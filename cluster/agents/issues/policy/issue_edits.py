@@ -3,8 +3,6 @@
 If agents may not get an edit, a new comment says so. A note on the task makes its pull request warn of it too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.agents.issues.policy.edit_messages import is_edit_passed_on

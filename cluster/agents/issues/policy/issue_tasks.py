@@ -2,8 +2,6 @@
 does to that task.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from enum import Enum, StrEnum, auto
 

@@ -8,8 +8,6 @@ A collaborator's text is passed on. An outsider's text is passed on only by some
 This module gathers that evidence, and forges/policy/trust.py decides about each text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 It gathers the evidence for forges/policy/trust.py. In doubt, the code must treat a person as having no rights.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Decides the replies to a label that starts nothing, and to a removal of the label, which stops nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.agents.forges.policy.items import ForgeEventKind

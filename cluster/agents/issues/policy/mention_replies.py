@@ -1,7 +1,5 @@
 """Decides the reply to a mention of SWOOSH that has become a message for agents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from cluster.agents.forges.policy.items import ForgeComment

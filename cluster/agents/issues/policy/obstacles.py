@@ -9,8 +9,6 @@ working token takes over, ``announce_obstacles`` posts "The runner NAME has a pr
 the forge's error and the command `swoosh doctor`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from itertools import count

@@ -4,8 +4,6 @@ The board keeps only the newest plan. So a plan's comment ends with a hidden lin
 criterion. The next plan is compared with those hashes, and so with the plan that people have seen.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from textwrap import indent, wrap

@@ -4,8 +4,6 @@ The text depends only on the board and the issue, and has no times, usage or act
 text, and write only when something has changed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

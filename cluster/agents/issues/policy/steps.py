@@ -1,7 +1,5 @@
 """Defines the steps on the board that an issue can call for."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Decides when the agents of an issue stop and continue. swoosh/status/issue_stops.py says what a stop does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.agents.forges.policy.comments import is_stop_command, parse_comment_command

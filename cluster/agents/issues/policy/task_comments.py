@@ -3,8 +3,6 @@
 Only the comments of people with write access are looked at, which are ``IssueView.comments_by_writers``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from difflib import get_close_matches
 

@@ -4,8 +4,6 @@ A note on the task has the hash of the text that the task last got from its issu
 a person has edited it on the board, and the issue must not overwrite that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.agents.forges.policy.items import ForgeEventKind

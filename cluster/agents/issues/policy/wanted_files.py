@@ -4,8 +4,6 @@ Pictures are passed on with their text. Any other file is passed on only if a co
 Only files in the forge's own storage are ever downloaded. discussion_files.py checks them afterwards.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

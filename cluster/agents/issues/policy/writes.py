@@ -4,8 +4,6 @@ The status comment is edited in place, which notifies nobody. So whatever needs 
 comment has a marker that names its event, and is due for as long as the issue has no comment with that marker.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import chain

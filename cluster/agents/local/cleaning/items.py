@@ -1,7 +1,5 @@
 """Defines the items that `swoosh clean` lists: things that take disk space, and whether they may be removed."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Awaitable, Callable, Iterable

@@ -5,8 +5,6 @@ A repository that seems to be missing may only have been moved, or be on a disk 
 of its agents count as unmerged work.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Transcripts, the output of checks and the log have limits of their own. Work on tasks that are not merged always stays.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import suppress

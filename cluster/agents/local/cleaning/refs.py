@@ -5,8 +5,6 @@ and of discarded work. Equal files are not enough if the work exists only in a r
 or `git stash --include-untracked`. Branches on a remote are left alone, since they take no space on this machine.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Lists all items for `swoosh clean`, and removes those that the user has confirmed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The board says which tasks are finished. While the cluster is stopped, git's his
 tasks count as finished.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import suppress

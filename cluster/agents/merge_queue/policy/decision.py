@@ -11,8 +11,6 @@ continues a bisection where it was.
 - While the target fails by itself, each submission is tried alone, since it may fix the target, and none is blamed.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

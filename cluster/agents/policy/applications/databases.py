@@ -3,8 +3,6 @@
 This goes by the usual names and URLs alone. Nothing connects to a database, and no result contains a password.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

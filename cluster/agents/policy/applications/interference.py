@@ -1,7 +1,5 @@
 """Tells from the output of a failed check whether another program may have been in its way."""
 
-from __future__ import annotations
-
 import re
 
 _BUSY_RESOURCE_PATTERN = re.compile(

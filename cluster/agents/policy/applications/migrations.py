@@ -4,8 +4,6 @@ Migrations of one folder form a sequence. Git merges two new ones without a conf
 tool then refuses them, or applies them in another order than on a database that already has one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass

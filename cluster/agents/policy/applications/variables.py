@@ -1,7 +1,5 @@
 """Reads the variables of ``--env``, and fills in a workspace's name and ports. No message here shows a value."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 

@@ -3,8 +3,6 @@
 It also chooses the answer if no person can be asked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec.structs import replace

@@ -14,8 +14,6 @@ night.
 This state is kept only in memory, so after a restart it takes one more run to detect a problem again.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

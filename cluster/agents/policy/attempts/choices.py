@@ -1,7 +1,5 @@
 """Matches a person's answer to one of the choices that an agent has offered."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from swoosh.state import Choice

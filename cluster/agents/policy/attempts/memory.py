@@ -4,8 +4,6 @@ An attempt uses little memory when it starts, and grows later. So from its start
 peak memory of earlier attempts. A single attempt may always run, or a small machine would do nothing at all.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

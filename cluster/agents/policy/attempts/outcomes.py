@@ -10,8 +10,6 @@
 8. Everything else goes to the submission gate.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cluster.agents.policy.attempts.agent_requests import format_unanswered_request

@@ -4,8 +4,6 @@ A list of allowed commands keeps an honest agent from doing something unexpected
 because an agent that may edit the tests and run the check can run any code. Only the sandbox limits such code.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum, StrEnum, auto

@@ -11,8 +11,6 @@
 With ``once``, an agent quits where it would wait, but it does queue, and waits for the end of a project's hold.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto

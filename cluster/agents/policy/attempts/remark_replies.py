@@ -5,8 +5,6 @@ the replies go to the board with the submission. A merger claims each reply on t
 the board also shows which remarks are answered.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -20,8 +20,6 @@ heard in a last line that is quoted or listed, because missing it would submit u
 A reply may be hundreds of kilobytes of anything, and is read in the event loop. So no pattern may take quadratic time.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

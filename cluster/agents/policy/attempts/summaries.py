@@ -1,7 +1,5 @@
 """Chooses the text that describes a task's work when several runs of an agent have contributed to it."""
 
-from __future__ import annotations
-
 from cluster.agents.policy.attempts.replies import SUMMARY_CHARS_MAX, extract_work_summary
 from cluster.agents.policy.runs import FinishedAgentRun
 from cluster.common import text

@@ -12,8 +12,6 @@ Budgets count what the board knows, plus what the attempt itself has used and no
 its task's budget even while the cluster is away.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from msgspec.structs import replace

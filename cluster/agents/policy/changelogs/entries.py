@@ -5,8 +5,6 @@ each version of the changelog is read as a tree of sections and entries. An adde
 heading stays while it has any entry.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

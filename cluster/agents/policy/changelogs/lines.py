@@ -1,7 +1,5 @@
 """Reads the versions of a changelog as headings and other lines, and writes the merged lines back."""
 
-from __future__ import annotations
-
 import re
 from codecs import BOM_UTF8
 from collections.abc import Callable, Sequence

@@ -6,8 +6,6 @@ side's heading. Here each entry stays whole and below its own heading, and a hea
 Versions are compared without their blank lines, which would make it ambiguous where an entry was added.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

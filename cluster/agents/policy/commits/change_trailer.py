@@ -6,8 +6,6 @@ Anybody can write the trailer, so it proves nothing. It says which task's receip
 has taken the task's work, even if they have edited the work since.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple, Self
 

@@ -4,8 +4,6 @@ Both texts are untrusted. So secrets are removed, and no line may act as a trail
 SWOOSH.
 """
 
-from __future__ import annotations
-
 import re
 import textwrap
 

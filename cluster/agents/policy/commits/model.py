@@ -1,7 +1,5 @@
 """Defines the values that drivers read from git: commits, their changes, and the settings for signing."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -3,8 +3,6 @@
 The first message that the repository's git hooks accept is used.
 """
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Sequence

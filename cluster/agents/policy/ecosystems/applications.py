@@ -1,7 +1,5 @@
 """Lists the commands with which an agent starts, migrates and calls a project's application."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from cluster.agents.policy.ecosystems.model import prefix_subcommands_with_program

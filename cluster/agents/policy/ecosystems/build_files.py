@@ -3,8 +3,6 @@
 Most of these files are programs, which only their own tools can parse. So they are split along the hunks of the diff.
 """
 
-from __future__ import annotations
-
 import re
 from difflib import SequenceMatcher
 from xml.etree import ElementTree

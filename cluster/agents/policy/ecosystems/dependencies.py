@@ -3,8 +3,6 @@
 Versions are left out, because an upgrade adds no dependency.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -5,8 +5,6 @@ also covers the project's flags and its other languages. A target that does not 
 builds an example or runs a linter, is not preferred.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace

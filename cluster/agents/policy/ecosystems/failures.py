@@ -5,8 +5,6 @@ cache, and only the new ones need the registry. So such work is blamed only if t
 otherwise waits for a person. For other work, runs with and without it settle an ``UNKNOWN`` cause.
 """
 
-from __future__ import annotations
-
 import re
 from enum import Enum, auto
 

@@ -5,8 +5,6 @@ The constants are gitignore-style patterns for ``policy.paths``. They cover all 
 them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from fnmatch import filter as matching
 

@@ -1,7 +1,5 @@
 """Defines the ecosystems of the JavaScript package managers: pnpm, Yarn, Bun and npm."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import replace

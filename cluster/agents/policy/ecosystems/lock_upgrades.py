@@ -5,8 +5,6 @@ manifests. So an upgrade that only the lock file records is lost. Lock files hav
 compared.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Decides which lock files must be updated after a change, and with which tool."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from posixpath import basename, dirname, join

@@ -1,7 +1,5 @@
 """Defines the types that make up the table of ecosystems. Path patterns work as in .gitignore; see ``policy.paths``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field

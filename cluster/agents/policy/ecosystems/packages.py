@@ -4,8 +4,6 @@ A package is a folder with a manifest. Reading a command cannot show that it lea
 only *unconfirmed*. The tests before a review find out by experiment.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Container, Iterator
 from posixpath import basename, dirname, join

@@ -1,7 +1,5 @@
 """Defines the Python ecosystems: uv, Poetry, tox, pip, and pytest in the user's own environment."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

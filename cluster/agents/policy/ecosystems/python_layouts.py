@@ -1,7 +1,5 @@
 """Finds the tests of Python projects that a plain `pytest` at the top level does not run."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from itertools import accumulate

@@ -4,8 +4,6 @@ A submission may pass the check only because it has changed those settings. To d
 old settings. That run still needs the submission's new dependencies and fixtures, or honest work would fail too.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import re

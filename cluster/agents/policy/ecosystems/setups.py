@@ -4,8 +4,6 @@ The board stores only the text of a setup command, so SWOOSH recognizes its own 
 result of any other setup command may depend on anything, so such a command runs every time instead of being cached.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable

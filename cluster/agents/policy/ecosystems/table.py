@@ -3,8 +3,6 @@
 Python and JavaScript have several ecosystems each, which are in files of their own.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

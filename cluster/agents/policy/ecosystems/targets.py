@@ -1,7 +1,5 @@
 """Reads the test target of a Makefile or justfile, far enough to tell which programs it runs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

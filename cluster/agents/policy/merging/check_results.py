@@ -1,7 +1,5 @@
 """Decides from the recorded checks whether a git tree has passed, has failed, or must be checked again."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import takewhile
 

@@ -4,8 +4,6 @@ A salvage or a restore can lose the last records, while git keeps what they led 
 worker submits the merged commit once more, so that it gets a review and a check, and the merger then finds its merge.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import TYPE_CHECKING, NamedTuple
 

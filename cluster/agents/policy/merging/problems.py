@@ -1,7 +1,5 @@
 """Builds and formats the problems that several of a merger's drivers report."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.common.text import format_path_list, to_one_line

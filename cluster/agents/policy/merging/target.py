@@ -4,8 +4,6 @@ A merger moves the branch first, and records the new commit afterwards. So it is
 the log. If the branch lacks the recorded commit, somebody else has moved it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from enum import Enum, auto
 from typing import NamedTuple

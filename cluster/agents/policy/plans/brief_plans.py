@@ -3,8 +3,6 @@
 A later plan names only the criteria that it adds, rewords or removes, so that none can be lost by a slip.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 

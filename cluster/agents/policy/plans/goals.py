@@ -3,8 +3,6 @@
 A goal is a task whose submission is a proposal of other tasks. proposals.py validates a proposal.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterator, Mapping

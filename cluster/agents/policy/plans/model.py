@@ -1,7 +1,5 @@
 """Defines the common model of a plan. The readers in ``plans/`` convert every plan format to it."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from msgspec import Struct

@@ -4,8 +4,6 @@ The choice is written into the plan's first task, as a sentence and as the file 
 sees and edits it with the plan, and workers get their tools from the planned files as they would from committed ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace

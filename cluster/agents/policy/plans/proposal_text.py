@@ -3,8 +3,6 @@
 A list of the tasks is followed by a layered graph of their dependencies.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from graphlib import TopologicalSorter

@@ -5,8 +5,6 @@ appended to each task's text. Each error is a sentence that says how to correct 
 error unchanged.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Compares a brief with the quotations of its criteria, word by word."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from functools import lru_cache

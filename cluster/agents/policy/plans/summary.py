@@ -1,7 +1,5 @@
 """Tells the user how plan files were read, and what syncing them changes on the board."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from cluster.agents.policy.plans.model import Plan, PlanItem, PlanItemState

@@ -11,8 +11,6 @@ The result depends on the files and the board, so a sync that was interrupted go
   by changing the item itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -4,8 +4,6 @@ An item's id often comes from its title, but a task keeps its id forever. So a t
 and remains that item's task however often the title changes.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Container, Iterator, Mapping, Sequence

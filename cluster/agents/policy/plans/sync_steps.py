@@ -7,8 +7,6 @@ The board is consistent after every step, since agents go on meanwhile and the n
 before its dependencies exist, and no task is dropped before its dependents wait for its replacement.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from enum import Enum, auto

@@ -7,8 +7,6 @@ readers in ``plans/`` find these groups of items. The joined task has the id of 
 that item is ticked off.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 

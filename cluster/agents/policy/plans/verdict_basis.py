@@ -4,8 +4,6 @@ An honest agent shortens what it quotes, so a command also counts with some of i
 evidence. It cannot tell whether a command that did run shows what the verdict says.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence

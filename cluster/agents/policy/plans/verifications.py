@@ -1,7 +1,5 @@
 """Reads the file in which an agent has judged a commit against the criteria of a brief."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from textwrap import wrap

@@ -4,8 +4,6 @@ Under statechart 5, a WAL record has the ids, commits and verdicts of its step i
 only the messages of their guards, most of which name the task.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Describes the changes on a board in one line per task, for the running output of `swoosh up`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from cluster.agents.policy.plans.goals import describe_goal_status

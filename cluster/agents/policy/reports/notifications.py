@@ -4,8 +4,6 @@ Titles and questions come from agents and outsiders, and chat services interpret
 characters that could start a mention or markup are replaced with similar-looking characters.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from enum import StrEnum

@@ -3,8 +3,6 @@
 Both the live summary and `swoosh report` show it.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping

@@ -3,8 +3,6 @@
 The text is short, so that it fits on one screen of a terminal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from cluster.agents.policy.status.agent_notes import AgentNote, AgentNoteKind

@@ -3,8 +3,6 @@
 Tasks that need the user come first, then those in progress, and then those that come next.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ text before a pattern's first wildcard and after its last wildcard is compared, 
 although they do not. Such a mistake costs little, because hints only change the order of tasks.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Reviews need no claim, and members run on different machines. So members take tu
 getting more reviews than it needs. Each member can tell from the board whose turn it is.
 """
 
-from __future__ import annotations
-
 import re
 
 from cluster.agents.policy.scheduling.routing import PresentWorkerPools, build_local_worker_pool

@@ -4,8 +4,6 @@ A usage limit or an outage is not a task's fault, and usually ends by itself. So
 keep trying. But an account whose credit has run out looks the same, and never recovers by itself.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import takewhile
 

@@ -3,8 +3,6 @@
 Such reviews do not count as failed attempts of the task, so they need separate limits.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from math import inf
 

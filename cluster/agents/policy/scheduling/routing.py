@@ -7,8 +7,6 @@ agent. That kind must be present and available, have the labels, and not have tr
 for hours, or may have crashed. So after ``HANDOVER_TIMEOUT_MS``, every kind may take the task again.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -24,8 +24,6 @@ person is decided in swoosh/status/task_waits.py.
 These functions run at each change of the board. They use its index, which also keeps the order of the tasks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import chain, filterfalse, takewhile

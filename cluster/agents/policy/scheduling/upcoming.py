@@ -11,8 +11,6 @@ So one worker stays free for an upcoming task in two cases:
 The worker waits at most a quarter as long as the submitted attempt took.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Builds the warnings that merged work has tests which are not the project's check, and says how to change that."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Mapping, Sequence

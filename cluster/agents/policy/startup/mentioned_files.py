@@ -1,7 +1,5 @@
 """Finds the files that a task may tell its agent to read."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable, Mapping, Sequence

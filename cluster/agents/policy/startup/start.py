@@ -4,8 +4,6 @@ A rule of the board is sent only if it changes. So a start without options needs
 colleague has set meanwhile.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 from typing import Any

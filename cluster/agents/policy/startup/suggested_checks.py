@@ -6,8 +6,6 @@ below merely choose what is worth showing, and nothing relies on them for safety
 A step of CI is suggested whole, since the line that can fail may be any of them, such as `git diff --exit-code`.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Iterator

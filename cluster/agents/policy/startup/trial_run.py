@@ -3,8 +3,6 @@
 The trial run takes place before any agent has worked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from textwrap import indent
 

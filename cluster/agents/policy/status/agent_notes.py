@@ -3,8 +3,6 @@
 A reviewer is asked to mark a warning, but may not do so. So its other remarks are listed too, after all else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
 

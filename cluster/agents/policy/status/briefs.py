@@ -1,7 +1,5 @@
 """Says how far each brief of a council is met. The report, the page and notifications all begin with this."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Describes checks and the merge queue for `swoosh queue`, `swoosh log` and the details of a task."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ The summary says which tasks to read first, and gives the work's size, tests and
 and the web page all render it. Only git knows which work is taken; see take/outstanding.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec

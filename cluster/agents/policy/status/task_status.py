@@ -5,8 +5,6 @@ details that a person should see, and swoosh/status/task_waits.py decides who mu
 status: task_wording.py puts it into words, and views/needs.py says what a person must do about it.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from msgspec import Struct

@@ -4,8 +4,6 @@ Titles, reasons, questions and agents' names are untrusted text. Each is reduced
 it cannot pass for a line that SWOOSH wrote. The terminal and the web page share this wording.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING

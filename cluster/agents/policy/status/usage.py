@@ -4,8 +4,6 @@ The terminal and the web page share this wording. A figure that no agent has rep
 zero. A sum that lacks the reports of some attempts is a lower bound, and is shown with "at least".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Tells an acceptance command that has failed from one that the shell cannot start."""
 
-from __future__ import annotations
-
 import re
 
 from cluster.agents.policy.runs import CommandExit

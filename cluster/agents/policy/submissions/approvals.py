@@ -5,8 +5,6 @@ signature and its receipt contain only the hash of the verdict's reason. So an a
 hash.
 """
 
-from __future__ import annotations
-
 from swoosh import statements
 from swoosh.approvals import APPROVALS_LOWERED_REASON_HASH
 from swoosh.state import BoardTask, Verdict

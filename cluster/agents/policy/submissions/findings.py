@@ -8,8 +8,6 @@ All code that reads them uses this module.
 A board may have kinds and outcomes from a later release. They are shown by their names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

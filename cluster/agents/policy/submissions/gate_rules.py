@@ -8,8 +8,6 @@ A refusal counts as a failed attempt, so it names the files and the remedy. An a
 nothing moves until a person comes, so it needs a good reason. ``workspace/gate.py`` gathers the facts from git.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence

@@ -4,8 +4,6 @@ The two submissions begin at different commits of the target branch. So their di
 without line numbers, and the work that others have merged in between does not appear as a difference.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Decides whether protected paths or a policy that came after a submission require a person to approve it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

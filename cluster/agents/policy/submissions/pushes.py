@@ -5,8 +5,6 @@ secrets. Neither can be undone, so work with a secret or a protected CI file is 
 ``git/outgoing.py`` gathers the facts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The board stores it as text in ``BoardTask.holds``, also for agents of earlier releases. So this is a stored format.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import NamedTuple

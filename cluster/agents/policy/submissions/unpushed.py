@@ -3,8 +3,6 @@
 This module says whether the push is due, how soon a refused push is retried, and what people are told about the wait.
 """
 
-from __future__ import annotations
-
 from cluster.common.text import to_one_line
 from swoosh.state import BoardTask, PushCause
 

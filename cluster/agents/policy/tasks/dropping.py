@@ -1,7 +1,5 @@
 """Finds the tasks that are affected when a task they depend on is dropped."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from graphlib import TopologicalSorter
 

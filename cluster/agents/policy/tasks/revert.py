@@ -4,8 +4,6 @@ The ``source`` field of a revert task names the merge that it reverts. So a task
 second revert, and a task that merely has the id of a revert is not mistaken for a revert.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import count
 

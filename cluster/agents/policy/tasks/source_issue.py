@@ -1,7 +1,5 @@
 """Finds the issue from which a task came, so that its merge can close that issue or name it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Finds the brief that a task belongs to. Several briefs, and tasks without one, may share a council's board."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from cluster.agents.policy.tasks.source_issue import is_named_after_issue

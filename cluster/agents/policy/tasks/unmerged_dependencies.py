@@ -4,8 +4,6 @@ An attempt begins on a start commit that combines the base branch with that unme
 delivered: a task's own change consists of the commits after it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple

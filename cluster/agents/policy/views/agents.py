@@ -4,8 +4,6 @@ The board knows every agent that has claimed a task, on any machine. Idle, pause
 individually only to the process that runs them. If another process runs them, they are shown as one row for each pool.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator

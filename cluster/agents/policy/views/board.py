@@ -5,8 +5,6 @@ Only the task cards that are sent to the browser are formatted, so a large board
 search reads every task, and pauses regularly for the event loop.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Builds the card and link with which a task appears in lists, and lists the actions that a person can take on it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import StrEnum
 

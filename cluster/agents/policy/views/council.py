@@ -3,8 +3,6 @@
 The view shows the project's stage, its time window, its members and what it waits for.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.agents.policy.views.cards import Badge, ColourTone

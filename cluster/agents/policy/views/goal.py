@@ -3,8 +3,6 @@
 The view shows either the proposed tasks, as a list and as a graph, or the tasks that the goal has added.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from graphlib import CycleError
 

@@ -4,8 +4,6 @@ A picture of thousands of tasks is unreadable, so a large graph is truncated. Th
 that are under way or can begin, follows their dependents, and adds finished tasks while there is room.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence
 from graphlib import TopologicalSorter

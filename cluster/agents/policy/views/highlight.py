@@ -4,8 +4,6 @@ Pygments uses regular expressions, whose running time can grow faster than the l
 much they highlight, and code with very long lines stays plain.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from functools import cache, lru_cache
 from typing import TYPE_CHECKING, NamedTuple

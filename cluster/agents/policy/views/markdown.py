@@ -7,8 +7,6 @@ The limits below bound the time that parsing hostile text can take. Text that ex
 nothing is lost.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from typing import TYPE_CHECKING

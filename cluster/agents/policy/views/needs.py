@@ -9,8 +9,6 @@ Each need has a ``key`` that identifies its event. The key is derived from the b
 after a restart. The next question or submission of the same task has another key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain, islice

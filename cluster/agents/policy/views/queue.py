@@ -1,7 +1,5 @@
 """Builds the page's view of the merge queue, with the running batch, the waiting tasks and the latest checks."""
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH

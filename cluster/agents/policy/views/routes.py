@@ -6,8 +6,6 @@ A server reads the ``project`` parameter itself, makes a ``BoardViewInputs`` of 
     view = await run_in_slices(make_view(source), clock.sleep)
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import StrEnum
 from functools import partial

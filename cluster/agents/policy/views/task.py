@@ -1,7 +1,5 @@
 """Builds the page of one task, with everything that the log knows about it and the actions that a person can take."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

@@ -6,8 +6,6 @@ The log keeps totals for the project, for each of the latest days and for each t
 from the attempts that the tasks still record. The usage of older attempts is shown in a separate row.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import defaultdict
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ It leaves out the facts that the task's badges already show.
 The package ``status`` has the same facts as phrases, which the terminal joins into one line.
 """
 
-from __future__ import annotations
-
 import re
 
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH

@@ -4,8 +4,6 @@ A hidden marker before the summary has two hashes. One identifies the texts that
 merger can tell whether they are current. The other is that of SWOOSH's last title, so that a person's title is kept.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The log keeps only a few warnings, and one cause often blocks every pull request
 gives a single warning. For other causes, only the first few blocked pull requests get their own warning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ them has a trailer with its own change id. A commit that a person has amended no
 as that person's commit.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import cached_property

@@ -5,8 +5,6 @@ checks of a new commit are read often at first, and less often as the commit age
 so that the cost does not grow with the number of open pull requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.agents.forges.policy.items import ForgeCheck, ForgeCheckState, JobMayFail

@@ -3,8 +3,6 @@
 A hidden marker lists the boxes that the agent had ticked. A box that differs from that list was changed by a person.
 """
 
-from __future__ import annotations
-
 import re
 
 from swoosh.hashing import compute_hex_digest

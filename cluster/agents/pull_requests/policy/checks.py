@@ -4,8 +4,6 @@ The checks that the base branch requires count. If it names none, or may require
 jobs that are allowed to fail. A job that only sums up others is judged by those others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

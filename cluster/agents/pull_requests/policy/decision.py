@@ -5,8 +5,6 @@ and asks again, until no action is left. Each action leaves a state from which t
 die between any two actions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -8,8 +8,6 @@ submission is added on top if that gives the right files. Otherwise the people's
 does. SWOOSH never writes a merge commit on the branch, so every merge style of the forge brings the same work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto

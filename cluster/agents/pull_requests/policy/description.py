@@ -3,8 +3,6 @@
 The section lies between two hidden markers, and people may write around it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from textwrap import indent

@@ -5,8 +5,6 @@ SWOOSH's own words. One transition on the board holds a limited amount of text, 
 next transition. A remark that is too long by itself says so, and the agent's process reads all of it from the forge.
 """
 
-from __future__ import annotations
-
 import json
 import unicodedata
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

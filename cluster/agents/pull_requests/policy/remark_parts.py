@@ -5,8 +5,6 @@ on the earlier comments of its thread, what it links, and the review or comment 
 author. Each counts only as the forge showed it when the remark was written.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

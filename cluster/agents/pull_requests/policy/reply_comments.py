@@ -4,8 +4,6 @@ Feedback is acknowledged as soon as it is read. The agent's replies follow once 
 none of them speaks of a change that the reader cannot see.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the earlier comments of a reply's thread, and formats all that a remark passes on for the board."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from cluster.agents.forges.policy.items import ForgeComment, ReviewComment

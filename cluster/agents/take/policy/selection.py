@@ -1,7 +1,5 @@
 """Decides which merges `swoosh take` applies, and whether their result has already been checked."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What counts as merged by the queue, and what as foreign, on a target that anybody can write."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.agents.policy.commits.model import CommitterKind, HistoryCommit

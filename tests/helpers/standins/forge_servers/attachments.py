@@ -4,8 +4,6 @@ Both are private repositories. GitHub's pages redirect to a signed address, and 
 pages accept no token at all.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import urllib.request

@@ -1,8 +1,6 @@
 """A stand-in for GitHub Enterprise Server. Its routes and members are those of github/rest-api-description, version
 2022-11-28, without most of those that SWOOSH does not read."""
 
-from __future__ import annotations
-
 import zlib
 
 from swoosh.state import ForgeKind

@@ -1,8 +1,6 @@
 """A stand-in for GitLab. Its routes and members are those of GitLab's doc/api, without most of those that SWOOSH does
 not read. As there, a comment within a minute of a change leaves the time of its issue or merge request as it is."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from functools import partial

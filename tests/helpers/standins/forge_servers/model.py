@@ -4,8 +4,6 @@ It belongs to `ada`. `grace` may write to it, and `eve` is a stranger. People ac
 who does it. The APIs of GitHub and GitLab in this folder stand in front of it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import subprocess

@@ -4,8 +4,6 @@ A test reaches one over a socket (`served`), or without any (`client`), also on 
 client talks to it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re
