@@ -47,7 +47,7 @@ def test_each_rule_declares_the_inputs_that_it_is_given(tmp_path):
     pairs = list_pairs()
     lines = ["from swoosh.catalog import Context", *(write_call(rule, kind) for rule, kind in pairs)]
     # A rule that reads inputs must reject unknown ones. If it has lost its type, mypy reports the unused comment.
-    readers = {rule for rule, _ in pairs if rule.__annotations__["c"] != "Context[object]"}
+    readers = {rule for rule, _ in pairs if rule.__annotations__["c"] != catalog.Context[object]}
     lines += [f"{write_call(rule, object)}  # type: ignore[arg-type]" for rule in readers]
     program = tmp_path / "pairs.py"
     program.write_text("\n".join(lines), encoding="utf-8")
