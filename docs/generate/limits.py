@@ -151,7 +151,7 @@ def _format_amount(amount: float, units: dict[str, int]) -> str:
 
 def _render_node_limits() -> Iterator[str]:
     """List the constants of swoosh/limits.py, in its groups and with its comments."""
-    for line in inspect.getsource(limits).partition("import annotations\n")[2].splitlines():
+    for line in inspect.getsource(limits).split('"""', 2)[2].splitlines():
         if heading := re.fullmatch(r"# (.+?)\.?", line):
             yield f"\n### {heading[1]}\n"
         elif limit := re.fullmatch(r"([A-Z_]+) = [^#]+(?:# (.+))?", line):
