@@ -51,7 +51,7 @@ from cluster.security.tls import (
 from swoosh.client import dns, transport
 from swoosh.client.proxies import is_proxy_exception
 from swoosh.client.retry import parse_retry_after
-from swoosh.client.tls import build_client_context, get_default_context
+from swoosh.client.tls import build_client_context, get_default_context, suggest_certificate_fix
 from swoosh.client.transport import (
     describe_certificate_error,
     describe_request_error,
@@ -493,7 +493,8 @@ class OutboundClient:
                 f"no answer within {timeout_seconds:.3g} s" if isinstance(error, TimeoutError) else ""
             )
             address = extract_host_and_port(call.url)
-            message = f"{call.system} at {address}: {type(error).__name__} {why}"
+            kind = "" if isinstance(error, _UntrustedCertificateError) else f"{type(error).__name__} "
+            message = f"{call.system} at {address}: {kind}{why}"
             raise UnreachableError(dns.add_lookup_problem(message, address.rpartition(":")[0])[:300]) from None
         self._rules.counts[call.system, "answered"] += 1
         if is_busy_reply(reply):
@@ -511,6 +512,10 @@ def is_busy_reply(reply: Reply) -> bool:
     A 429 does so, and so does a 503 with `Retry-After` (RFC 9110 §15.6.4).
     """
     return reply.status == 429 or (reply.status == 503 and "retry-after" in reply.headers)
+
+
+class _UntrustedCertificateError(OSError):
+    """Reports why an outside system's certificate was refused, and what to do."""
 
 
 class OutboundHttpTransport:
@@ -537,6 +542,13 @@ class OutboundHttpTransport:
 
     async def send(self, call: OutboundCall, patience: float) -> Reply:
         """Send a permitted call, and wait up to ``patience`` seconds for the complete response."""
+        try:
+            return await self._exchange(call, patience)
+        except aiohttp.ClientConnectorCertificateError as error:
+            advice = suggest_certificate_fix(error.certificate_error, self._authorities, "outbound.authorities")
+            raise _UntrustedCertificateError(f"{describe_certificate_error(error)}; {advice}") from None
+
+    async def _exchange(self, call: OutboundCall, patience: float) -> Reply:
         async with self._session.request(
             call.method,
             call.url,

@@ -65,8 +65,11 @@ def relax_contexts_of(library: object) -> None:
     vars(library)["VERIFY_X509_STRICT"] = ssl.VERIFY_DEFAULT
 
 
-def suggest_certificate_fix(error: BaseException, authorities: AuthoritiesFile | None = None) -> str:
-    """Say what to do about the ``error`` with which a context for ``authorities`` has refused a certificate."""
+def suggest_certificate_fix(error: BaseException, authorities: AuthoritiesFile | None = None, setting: str = "") -> str:
+    """Say what to do about the ``error`` with which a context for ``authorities`` has refused a certificate.
+
+    ``setting`` is where the caller's user names such a file, if not in SSL_CERT_FILE.
+    """
     if isinstance(error, pins.PinMismatchError):
         return "check the address, or ask whoever runs the cluster for its present one"
     code = getattr(error, "verify_code", None)
@@ -76,6 +79,8 @@ def suggest_certificate_fix(error: BaseException, authorities: AuthoritiesFile |
         return NAME_ADVICE
     if authorities:
         return f"check that {authorities} has its authority, and that the server sends the whole chain"
+    if setting:
+        return _suggest_setting(setting)
     return suggest_naming_authority()
 
 
@@ -83,9 +88,13 @@ def suggest_naming_authority() -> str:
     """Say what to do about a certificate for which no authority of the machine or of SSL_CERT_FILE vouches."""
     file = os.environ.get(AUTHORITIES_VARIABLE)
     if not file:
-        return f"if your own authority has issued it, set {AUTHORITIES_VARIABLE} to that authority's certificate"
+        return _suggest_setting(AUTHORITIES_VARIABLE)
     try:
         build_client_context(file)
     except OSError:
         return f"correct {AUTHORITIES_VARIABLE}, because {file} is unreadable or has no certificates"
     return f"check that the file in {AUTHORITIES_VARIABLE} has its authority, and that the server sends the whole chain"
+
+
+def _suggest_setting(name: str) -> str:
+    return f"if your own authority has issued it, set {name} to that authority's certificate"

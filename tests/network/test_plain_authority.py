@@ -11,6 +11,13 @@ from aiohttp.test_utils import RawTestServer
 from cluster.agents.forges.transport import ForgeRequest, NoForgeResponse, send_forge_request
 from cluster.agents.notifications.sending import NotificationSendFailed, send_notification
 from cluster.local_cluster.pinned_key import strip_pin_if_certificate_is_trusted
+from cluster.network.outbound import (
+    OutboundCall,
+    OutboundClient,
+    OutboundHttpTransport,
+    OutboundRules,
+    UnreachableError,
+)
 from cluster.node.integrations_setup import open_outbound_http_client
 from cluster.runtime.clock import SystemClock
 from swoosh.client import pins
@@ -131,6 +138,16 @@ async def test_another_authority_is_refused_and_the_file_in_use_is_named(call, s
     in_use = other.file if call in (call_as_sdk_with_file, call_as_node_with_file) else "the file in SSL_CERT_FILE"
     with pytest.raises(REFUSALS, match=f"check that {in_use} has its authority"):
         await call(await serve(), other.file, monkeypatch)
+
+
+async def test_a_node_names_its_setting_for_the_authority_of_an_outside_system(serve):
+    url = await serve()
+    rules = OutboundRules(SystemClock(), [url.removeprefix("https://")])
+    rules.closed = lambda project: None
+    transport = OutboundHttpTransport()
+    with pytest.raises(UnreachableError, match=r"\d: its certificate is not trusted: .* set outbound.authorities to"):
+        await OutboundClient(rules, transport.send).send_request(OutboundCall("bubble", "GET", url))
+    await transport.close()
 
 
 async def test_pythons_default_would_refuse_the_authority(serve, authority):
