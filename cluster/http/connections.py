@@ -13,7 +13,7 @@ from typing import Any
 
 import structlog
 from aiohttp import web
-from aiohttp.http import HttpProcessingError
+from aiohttp.http import HttpProcessingError, RawRequestMessage
 from aiohttp.http_exceptions import LineTooLong
 
 from cluster.http import responses
@@ -39,16 +39,21 @@ The rest of such a message is left out, because it may quote the request.
 """
 HEAD_BYTES_MAX = 512 * 1024
 """All headers of a request together may have this size. aiohttp only limits their number, and the size of each."""
+_WHOOSH_PATHS_AFTER_SLASH = ("//api/", "//webhooks/")
 _log = structlog.get_logger(__name__)
 
 
 class HttpConnectionHandler(web.RequestHandler):
     """Handles one connection for aiohttp, with SWOOSH's own error responses."""
 
-    __slots__ = ("_head_bytes",)
+    __slots__ = ("_head_bytes", "last_record")
+
+    last_record: tuple[str, int] | None
+    """The project and the sequence number of the last record that a request to WHOOSH's routes has caused here."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._head_bytes = 0
+        self.last_record = None
         super().connection_made(transport)
 
     def data_received(self, data: bytes) -> None:
@@ -110,6 +115,24 @@ def build_connection_handler_factory(runner: web.AppRunner, **options: Any) -> C
     loop = asyncio.get_running_loop()
     assert server is not None, "await runner.setup() first"
     return lambda: HttpConnectionHandler(server, loop=loop, max_field_size=HEADER_BYTES_MAX, **options)
+
+
+def merge_leading_slashes(runner: web.AppRunner) -> None:
+    """Let ``runner`` read `//api/…` as `/api/…`. WHOOSH's callers send that if their base URL ends with a slash.
+
+    Other paths stay as they are, so that a proxy's rule against one cannot be evaded with a second slash.
+    """
+    server = runner.server
+    assert server is not None, "await runner.setup() first"
+    create_request = server.request_factory
+
+    def create_merged_request(message: RawRequestMessage, *others: Any) -> web.BaseRequest:
+        if message.path.startswith(_WHOOSH_PATHS_AFTER_SLASH):
+            url = message.url.with_path(message.url.raw_path[1:], encoded=True, keep_query=True)
+            message = message._replace(path=message.path[1:], url=url)
+        return create_request(message, *others)
+
+    server.request_factory = create_merged_request
 
 
 @asynccontextmanager

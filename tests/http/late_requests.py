@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from itertools import count
 from typing import Any, NamedTuple
 
@@ -74,6 +75,14 @@ class TwoNodes:
 
     async def send_late(self, request, *steps):
         """Put a request into a socket of the second node, which reads it only after ``steps``."""
+        reply = parse_response(await self._send_unread((request,), steps))
+        return reply.status, json.loads(reply.body)
+
+    async def send_pipelined(self, requests, *steps):
+        """Do the same with several requests on one connection, and return their statuses."""
+        return list(map(int, re.findall(rb"HTTP/1.1 (\d+)", await self._send_unread(requests, steps))))
+
+    async def _send_unread(self, requests, steps):
         connections = self.second.listener._connections
         known = set(connections)
         reader, writer = await asyncio.open_connection("127.0.0.1", self.second.listener.port)
@@ -82,15 +91,16 @@ class TwoNodes:
         await asyncio.sleep(0)  # asyncio begins to read one iteration later
         transport = new.pop()._transport
         transport.pause_reading()
-        raw = encode_request("POST", request.path, request.headers, request.body)
+        raw = b"".join(encode_request("POST", each.path, each.headers, each.body) for each in requests)
+        raw = raw.replace(b"Connection: close\r\n", b"", len(requests) - 1)
         writer.write(raw.replace(b"Host: node", b"Host: 127.0.0.1"))
         await asyncio.sleep(MEASURABLE_SECONDS)
         await self.run(*steps)
         await asyncio.sleep(MEASURABLE_SECONDS)
         transport.resume_reading()
-        reply = parse_response(await reader.read())
+        received = await reader.read()
         writer.close()
-        return reply.status, json.loads(reply.body)
+        return received
 
     def describe_state(self):
         """Return everything that a request can change, apart from signs of life."""

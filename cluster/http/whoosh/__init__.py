@@ -5,6 +5,7 @@ with 501 (docs/whoosh.md). The module `adapter` has the code that all routes sha
 requests, one module for each kind of object. Rules that the statechart's guards enforce must not be repeated here.
 """
 
+import re
 from weakref import WeakValueDictionary
 
 from aiohttp import web
@@ -43,6 +44,13 @@ def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
     app[arrival.FREEZE_DETECTOR] = arrival.FreezeDetector(node.clock)
     app.cleanup_ctx.append(arrival.run_freeze_detector)
     node.on_applied += [app[reading.PROJECT_INDEX].on_applied, app[tasks.TASK_STATUS_INDEX].on_applied]
+
+
+def add_whoosh_routes(app: web.Application) -> None:
+    """Add WHOOSH's routes to ``app``. An id may have braces, as an agent's name may; aiohttp's default refuses them."""
+    for route in build_whoosh_routes():
+        path = re.sub(r"\{(\w+)\}", r"{\1:[^/]+}", route.path)
+        app.router.add_routes([web.RouteDef(route.method, path, route.handler, route.kwargs)])
 
 
 def build_whoosh_routes() -> list[web.RouteDef]:

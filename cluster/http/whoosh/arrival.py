@@ -12,12 +12,13 @@ from typing import NamedTuple
 
 from aiohttp import web
 
+from cluster.http.connections import HttpConnectionHandler
 from cluster.http.request import NODE_APP_KEY
 from cluster.http.whoosh.lateness import SendTime, build_never_late_time
 from cluster.node.node import Node
 from cluster.raft.skew import ClockRange
 from cluster.runtime.clock import Clock, TimerHandle
-from swoosh import limits, log_time
+from swoosh import limits, log_time, wal
 
 IMPORT_HEADER = "X-Swoosh-Import"
 """`swoosh whoosh import` sends this header. Such a request is never late, the deadline of an imported council may have
@@ -114,8 +115,24 @@ def record_arrival(request: web.Request) -> None:
         shortest_us = 0
     else:
         longest_us = shortest_us = max(0, age_us - SOCKET_AGE_ERROR_US)
-    applied_ms = node.machine.position.stamp_us // 1000 if longest_us <= FRESH_US else 0
+    applied_ms = node.machine.position.stamp_us // 1000 if longest_us <= FRESH_US else _read_own_step_ms(request)
     request[_ARRIVAL_KEY] = _Arrival(now_us - longest_us, now_us - shortest_us, applied_ms)
+
+
+def record_step_of_connection(request: web.Request, project_id: str, seq: int) -> None:
+    """Note that a request has caused this record, which the next request on its connection then follows.
+
+    A caller may send that next request before the response, so its age alone would make it seem late.
+    """
+    if isinstance(request.protocol, HttpConnectionHandler):
+        request.protocol.last_record = (project_id, seq)
+
+
+def _read_own_step_ms(request: web.Request) -> int:
+    """Return the log's time of the last step that a request on this connection has caused, or 0."""
+    record = request.protocol.last_record if isinstance(request.protocol, HttpConnectionHandler) else None
+    data = request.app[NODE_APP_KEY].store.read_wal_record(*record) if record else None
+    return wal.decode_wal_record(data).timestamp // 1000 if data else 0
 
 
 def _read_socket_age_us(request: web.Request) -> int | None:
