@@ -4,14 +4,16 @@
 
 import asyncio
 import json
+from datetime import datetime, timedelta, timezone
 
 import pytest
 
 from chaos.simulation.http import encode_request, parse_response
-from cluster.http.whoosh import arrival
-from cluster.http.whoosh.stated_times import SenderClocks, parse_request_start_ms
+from cluster.http.whoosh import arrival, stated_times
+from cluster.http.whoosh.stated_times import SenderClocks, parse_hlc_header, parse_request_start_ms
 from cluster.raft.skew import ClockRange
 from cluster.runtime.clock import ManualClock
+from swoosh.errors import Malformed
 from swoosh.outcome import Refused
 from swoosh.state import as_project
 from tests.http import whoosh_callers
@@ -54,6 +56,18 @@ async def test_a_late_claim_is_refused_with_the_reason(nodes):
     status, body = await nodes.send_late(RIVAL, RELEASE)
     assert (status, body["reasons"]) == (409, ["since this request was sent, the task has become open again"])
     assert await read_task(nodes) == ("open", None, None)
+
+
+async def test_a_result_that_is_pipelined_behind_its_claim_is_not_late(nodes):
+    await nodes.run(INGEST)
+    assert await nodes.send_pipelined((CLAIM, RESULT)) == [200, 200]
+    assert await read_task(nodes) == ("completed", "ada", "wrong map")
+
+
+async def test_a_result_that_is_pipelined_behind_a_late_claim_does_not_end_a_newer_attempt(nodes):
+    await nodes.run(INGEST)
+    statuses = await nodes.send_pipelined((CLAIM, RESULT), CLAIM, RELEASE, CLAIM)
+    assert statuses[1] == 409 and await read_task(nodes) == ("claimed", "ada", None)
 
 
 async def test_a_late_approval_accepts_no_result_that_nobody_has_read(nodes):
@@ -127,7 +141,7 @@ async def test_only_a_large_step_of_the_clocks_hides_that_a_request_is_late(node
     await nodes.run(INGEST, CLAIM, RELEASE)
     monkeypatch.setattr(nodes.node.raft, "estimate_leader_clocks", lambda: ClockRange(-set_back_us, -set_back_us))
     monkeypatch.setattr(arrival, "_read_socket_age_us", lambda _: 60_000_000)
-    assert (await nodes.send(RIVAL)).status == expected
+    assert (await nodes.send(RIVAL, nodes.second)).status == expected
 
 
 async def test_an_import_is_never_late(nodes):
@@ -144,9 +158,9 @@ async def test_without_the_sockets_age_a_request_that_may_be_late_can_be_retried
     monkeypatch.setattr(arrival, "_read_socket_age_us", lambda _: None)
     waits = iter([60_000_000, 0])
     monkeypatch.setattr(arrival.FreezeDetector, "estimate_longest_wait_us", lambda _: next(waits))
-    doubted = await nodes.send(RIVAL)
+    doubted = await nodes.send(RIVAL, nodes.second)
     assert (doubted.status, doubted.body["admitted"]) == (503, False)
-    assert (await nodes.send(RIVAL)).status == 200
+    assert (await nodes.send(RIVAL, nodes.second)).status == 200
 
 
 def test_a_freeze_is_suspected_only_for_the_requests_right_after_it(monkeypatch):
@@ -174,6 +188,12 @@ async def test_a_header_shows_that_a_claim_was_delayed(nodes, header):
     assert await read_task(nodes) == ("open", None, None)
 
 
+async def test_every_claim_of_a_burst_is_refused(nodes):
+    delayed = [nodes.add_headers(RIVAL, 10_000 - number) for number in range(6)]
+    await nodes.run(INGEST, CLAIM, RELEASE)
+    assert [(await nodes.send(each)).status for each in delayed] == [409] * 6
+
+
 async def test_a_delayed_claim_stays_refused_however_often_it_is_repeated(nodes):
     delayed = nodes.add_headers(RIVAL, 10_000)
     await nodes.run(INGEST, CLAIM, RELEASE)
@@ -189,7 +209,9 @@ async def test_a_counter_and_an_untrusted_proxy_say_nothing_about_lateness(nodes
 
 
 @pytest.mark.parametrize("behind_ms", [HOUR_MS, -2_000, -HOUR_MS])
-async def test_a_caller_whose_clock_is_wrong_does_all_its_work(nodes, behind_ms):
+async def test_a_caller_whose_clock_is_wrong_does_all_its_work(nodes, behind_ms, monkeypatch):
+    monkeypatch.setattr(stated_times, "BURST_MS", 0)  # this caller works faster than any agent
+    monkeypatch.setattr(stated_times, "SAME_LAG_MS", 60_000)  # and the test's machine may stall
     for request in (INGEST, CLAIM, RESULT, REJECTION, RELEASE, on_task("complete", status="failed"), CLAIM, CORRECTED):
         await nodes.run(nodes.add_headers(request, behind_ms))
     assert await read_task(nodes) == ("completed", "ada", "right map")
@@ -206,22 +228,71 @@ async def test_a_window_id_that_is_not_text_is_malformed(nodes):
     assert await read_task(nodes) == ("open", None, None)
 
 
-def test_a_sender_is_believed_until_its_recent_requests_all_seem_old():
+@pytest.mark.parametrize("apart_ms", [0, 10, 300])
+@pytest.mark.parametrize("is_known", [True, False])
+def test_requests_that_arrive_together_do_not_show_a_slow_clock(apart_ms, is_known):
     clocks = SenderClocks()
-    believed = [clocks.correct_stated_time("ada", 0, lag_ms, "") for lag_ms in (5_000, 7_000, 9_000, 11_000)]
-    assert believed == [0, 0, 0, None]
-    assert [clocks.correct_stated_time("ada", 0, lag_ms, "") for lag_ms in (300, 9_000)] == [300, 300]
+    if is_known:
+        clocks.correct_stated_time("ada", 0, 0)
+    stated = [1_000 + number * apart_ms for number in range(20)]
+    assert [clocks.correct_stated_time("ada", ms, 30_000 + number) for number, ms in enumerate(stated)] == stated
+
+
+@pytest.mark.parametrize("apart_ms", [5, 200, 600, HOUR_MS])
+def test_requests_that_stay_equally_old_show_a_slow_clock_within_half_a_second(apart_ms):
+    clocks = SenderClocks()
+    for stated_ms in range(0, 200 * apart_ms, apart_ms):
+        is_believed = clocks.correct_stated_time("ada", stated_ms, stated_ms + 5_000) is not None
+        assert is_believed is (stated_ms < 500)
+
+
+def test_a_slow_clock_is_noticed_although_each_request_takes_another_time():
+    clocks = SenderClocks()
+    believed = [clocks.correct_stated_time("ada", n * 1_000, 5_000 + n * 1_200) is not None for n in range(9)]
+    assert believed == [True] * 7 + [False] * 2
+
+
+def test_a_clock_that_is_set_back_is_believed_for_a_minute_and_again_once_it_is_right():
+    clocks = SenderClocks()
+    clocks.correct_stated_time("ada", HOUR_MS, HOUR_MS)
+    believed = [clocks.correct_stated_time("ada", ms, HOUR_MS + ms) for ms in (1_000, 2_000, 60_000, 60_001)]
+    assert believed == [1_000, 2_000, 60_000, None]
+    assert clocks.correct_stated_time("ada", 2 * HOUR_MS, 2 * HOUR_MS) == 2 * HOUR_MS
 
 
 def test_a_stated_time_is_corrected_by_the_senders_least_lag():
     clocks = SenderClocks()
-    assert clocks.correct_stated_time("ada", 10_000, 10_300, "") == 10_300
-    assert clocks.correct_stated_time("ada", 20_000, 29_000, "") == 20_300
+    assert clocks.correct_stated_time("ada", 10_000, 10_300) == 10_300
+    assert clocks.correct_stated_time("ada", 20_000, 29_000) == 20_300
 
 
 def test_copies_of_one_request_do_not_show_a_slow_clock():
     clocks = SenderClocks()
-    assert [clocks.correct_stated_time("ada", 0, 5_000, "key") for _ in range(5)] == [0] * 5
+    assert [clocks.correct_stated_time("ada", 0, ms) for ms in range(5_000, 20_000, 1_000)] == [0] * 15
+
+
+@pytest.mark.parametrize(
+    ("time", "ms"),
+    [("12:00:00.250999+00:00", 250), ("12:00:00Z", 0), ("22:30:00.25+10:30", 250), ("07:00:00.250999999-05:00", 250)],
+)
+def test_a_callers_hlc_may_have_any_precision_and_offset(time, ms):
+    assert str(parse_hlc_header(f"2027-01-09T{time}#7")) == f"2027-01-09T12:00:00.{ms:03}+00:00#7"
+
+
+@pytest.mark.parametrize(
+    "text", ["2027-01-09T12:00:00#7", "2027-13-09T12:00:00Z#7", "0001-01-01T00:00:00+01:00#7", "a"]
+)
+def test_an_hlc_without_an_offset_or_a_real_time_is_malformed(text):
+    with pytest.raises(Malformed, match="hlc"):
+        parse_hlc_header(text)
+
+
+@pytest.mark.parametrize("timespec", ["seconds", "microseconds"])
+async def test_a_caller_with_such_an_hlc_claims_what_it_has_just_given_back(nodes, timespec):
+    for request in (INGEST, *(CLAIM, RELEASE) * 3, CLAIM):
+        now = datetime.fromtimestamp(nodes.node.clock.wall_us() / 1e6, timezone(timedelta(hours=10)))
+        await nodes.run(request._replace(headers={"hlc": f"{now.isoformat(timespec=timespec)}#0"}))
+    assert await read_task(nodes) == ("claimed", "ada", None)
 
 
 @pytest.mark.parametrize(
@@ -289,3 +360,19 @@ async def test_a_request_of_two_steps_is_no_copy_of_itself(nodes):
     status, body = await nodes.send_late(api("tasks/ingest", project_id="atlas", sources=["b"]))
     assert (status, body["duplicate"]) == (200, False)
     assert as_project(nodes.node.machine.project("atlas").regions).ingestion.source_set == ("a", "b")
+
+
+# --- paths ------------------------------------------------------------------------------------------------------------
+
+
+async def test_a_base_url_may_end_with_a_slash(nodes):
+    assert (await nodes.first.post(f"/{INGEST.path}", INGEST.body, checked=False)).status == 200
+    listed = await nodes.first.get("//api/v1/tasks?status=claimed", checked=False)
+    assert (listed.status, listed.body["total"]) == (200, 0) and await read_task(nodes) == ("open", None, None)
+    assert (await nodes.first.get("//metrics", checked=False)).status == 404
+
+
+async def test_an_agent_with_braces_in_its_name_reports_its_status(nodes):
+    await nodes.run(api("agents/register", agent_id="{a}"))
+    assert (await nodes.first.post("/api/v1/agents/%7Ba%7D/status", {"status": "busy"}, checked=False)).status == 200
+    assert [(each["agent_id"], each["status"]) for each in (await nodes.read("agents"))["agents"]] == [("{a}", "busy")]

@@ -1,5 +1,6 @@
 """Simulates a load balancer that tries another node after a timeout or a 503, and the unreliable network before it."""
 
+import math
 from collections import Counter
 from contextlib import suppress
 from functools import partial
@@ -20,6 +21,9 @@ from swoosh.client.transport import HttpReply
 DELAY_SECONDS = (1.5, 6.0)
 UNREAD_TIMEOUT_SECONDS = 1.0
 ABANDONED = "requests that waited at a node and were retried"
+BURST_SECONDS = 4.0
+"""Held copies arrive at each multiple of this time."""
+HELD = "claims that arrived in a burst"
 COPIED, DELAYED, DROPPED = DISTURBANCES = ("copied requests", "delayed requests", "dropped requests")
 
 
@@ -39,6 +43,8 @@ class SimulatedBalancer:
         number = next(self._numbers)
         raw = encode_request(call.method, call.path, {**call.headers, **self._build_start_header()}, call.body)
         nodes = sorted(context.members, key=lambda name: context.rng.draw_fraction("node", number, name))
+        if self._callers.has_bursts and call.path.endswith("/claim"):
+            self._hold_until_burst(raw)
         if call.method == "POST" and context.rng.draw_fraction("disturbed", number) < self._callers.disturbed:
             disturbance = context.rng.pick_one(DISTURBANCES, "disturbance", number)
             self.counts[disturbance] += 1
@@ -71,6 +77,15 @@ class SimulatedBalancer:
             self.counts[ABANDONED] += 1
             return None
         return parse_response(answer.result()) if answer.result() else None
+
+    def _hold_until_burst(self, raw: bytes) -> None:
+        """Deliver a copy with all others of the next burst that makes it late, to the node that this burst reaches."""
+        context = self._context
+        now = context.clock.monotonic()
+        burst = math.ceil((now + min(DELAY_SECONDS)) / BURST_SECONDS)
+        node = context.rng.pick_one(sorted(context.members), "burst", burst)
+        self.counts[HELD] += 1
+        context.clock.call_later(burst * BURST_SECONDS - now, partial(self._deliver_late, node, raw))
 
     def _deliver_late(self, name: str, raw: bytes) -> None:
         if server := self._context.servers.get(name):

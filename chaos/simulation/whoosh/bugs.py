@@ -4,7 +4,7 @@ from chaos.simulation.mutants import Mutant
 from chaos.simulation.patching import substitute
 from cluster.chaos.whoosh.checker import BOARD_DIFFERS
 from cluster.chaos.whoosh.history import RequestKind
-from cluster.http.whoosh import arrival, issue_order
+from cluster.http.whoosh import arrival, issue_order, stated_times
 
 
 def _ignore_the_sockets_age() -> None:
@@ -15,7 +15,15 @@ def _let_the_last_event_win() -> None:
     substitute(issue_order, "_is_newer", lambda _stored, _event, _sent: False)
 
 
+def _take_a_burst_for_a_slow_clock() -> None:
+    substitute(stated_times, "BURST_MS", 0)
+    substitute(stated_times, "TRUST_MS", 0)
+
+
 MUTANTS = {
+    "take-a-burst-for-a-slow-clock": Mutant(
+        "old requests that arrive together show a slow clock", _take_a_burst_for_a_slow_clock
+    ),
     "ignore-the-sockets-age": Mutant(
         "a request is as old as the moment when it is read",
         _ignore_the_sockets_age,

@@ -21,6 +21,8 @@ class Callers(msgspec.Struct, frozen=True):
     headers: CallerHeaders = CallerHeaders.NONE
     disturbed: float = 0.0
     """This share of the requests is copied, delayed or dropped on its way."""
+    has_bursts: bool = False
+    """If this is true, a copy of each claim is held up, and the copies arrive together, as when a partition heals."""
     unread: float = 0.0
     """This share of the requests waits in a node's socket, although the node runs."""
     behind_ms: int = 0
@@ -44,6 +46,7 @@ def generate_plan(seed: int, nodes: int = 3) -> Plan:
     rng = builder.rng
     has_wrong_clocks = rng.random() < 0.3
     callers = _draw_callers(builder, has_wrong_clocks=has_wrong_clocks)
+    callers = replace(callers, has_bursts=bool(callers.disturbed) and seed % 2 == 1)
     builder.add_step(CALLERS_STEP, at=0.0, **msgspec.to_builtins(callers))
     faults = ["pause", "pause", "pause", "isolate", "hand_over"]
     if callers.timeout == 1.0 and callers.has_tcp_info:  # a node that dies loses the webhooks that have got a 202

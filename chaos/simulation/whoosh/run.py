@@ -17,26 +17,35 @@ from chaos.simulation.outside_systems import OutsideSystems
 from chaos.simulation.plan import Plan, Step
 from chaos.simulation.run import RECOVERY_SECONDS, Result, Simulation
 from chaos.simulation.whoosh import balancer
-from chaos.simulation.whoosh.plan import CALLERS_STEP, read_callers
+from chaos.simulation.whoosh.plan import CALLERS_STEP, Callers, read_callers
 from cluster.chaos.whoosh.callers import WhooshCaller
 from cluster.chaos.whoosh.checker import find_violations, read_final_state
 from cluster.chaos.whoosh.stories import WhooshStories
 from cluster.config import NodeConfig
+from cluster.http.whoosh.stated_times import TRUST_MS
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.security.bearer_tokens import BearerAccessConfig
 from cluster.security.secret_files import SecretString
 from swoosh.wal import decode_wal_record
 
-EXPECTED = (balancer.ABANDONED, *balancer.DISTURBANCES)
+EXPECTED = (balancer.ABANDONED, balancer.HELD, *balancer.DISTURBANCES)
 SECRET = SecretString("between the forge and the nodes")
-WRONG_CLOCK_REFUSALS = 2 * 3
+WRONG_CLOCK_SECONDS = 6.0
 """Each of three nodes may believe a wrong clock at first: that of the caller, and that of the load balancer."""
+BURST_CLAIMS = 5
 
 
 def run_plan(plan: Plan) -> Result:
     """Run a plan, and return its result."""
     return runs.run_plan(plan, WhooshSimulation)
+
+
+def _compute_refusal_seconds(plan: Plan, callers: Callers) -> float:
+    """Return for how long wrong clocks may cost a caller its claims."""
+    if any(step.do == "clock" for step in plan.steps):  # to a node whose clock jumps, all others seem set back
+        return TRUST_MS / 1000 + WRONG_CLOCK_SECONDS
+    return WRONG_CLOCK_SECONDS if callers.behind_ms or callers.balancer_behind_ms or plan.wall_offsets_us else 0.0
 
 
 class WhooshHost(NodeHost):
@@ -68,10 +77,13 @@ class WhooshSimulation(Simulation):
             host.has_tcp_info = callers.has_tcp_info
         self._balancer = balancer.SimulatedBalancer(self._context, self._clients, callers)
         self._caller = WhooshCaller(self._balancer, self._context.clock, callers.headers, callers.behind_ms)
-        refusals = (
-            WRONG_CLOCK_REFUSALS if callers.behind_ms or callers.balancer_behind_ms or plan.wall_offsets_us else 0
+        self._stories = WhooshStories(
+            self._caller,
+            Random(plan.seed),
+            "w",
+            refusal_seconds=_compute_refusal_seconds(plan, callers),
+            rival_claims=BURST_CLAIMS if callers.has_bursts else 1,
         )
-        self._stories = WhooshStories(self._caller, Random(plan.seed), "w", refusals_tolerated=refusals)
         self._jobs: list[asyncio.Task[object]] = []
 
     def _perform_step(self, step: Step) -> None:

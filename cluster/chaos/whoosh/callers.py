@@ -31,8 +31,8 @@ class CallerHeaders(StrEnum):
 class RequestPacer:
     """Spaces out the requests of callers that share a token, once they have met a rate limit.
 
-    They wait before they write the time into a request, because a node ignores the times of a sender whose requests all
-    seem old.
+    They wait before they write the time into a request, because a node ignores the times of a sender whose requests
+    stay equally old.
     """
 
     def __init__(self, clock: Clock) -> None:

@@ -36,7 +36,8 @@ class UnexpectedResponse(Exception):
 class WhooshStories:
     """Tells stories in projects whose ids begin with ``prefix``, until `stop` is called.
 
-    With a wrong clock, a caller may lose ``refusals_tolerated`` claims in a row of something that has changed hands.
+    With a wrong clock, a caller's claims of something that has changed hands may be refused for ``refusal_seconds``.
+    A rival that wants a task sends ``rival_claims`` claims in vain.
 
     With ``create_plain_project``, tasks and issues get projects that have neither a council nor a repository. So no
     real agent is offered a role, and no helper calls a forge.
@@ -48,7 +49,8 @@ class WhooshStories:
         chance: Random,
         prefix: str,
         *,
-        refusals_tolerated: int = 0,
+        refusal_seconds: float = 0.0,
+        rival_claims: int = 1,
         history: WhooshHistory | None = None,
         create_plain_project: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
@@ -57,7 +59,8 @@ class WhooshStories:
         self._caller = caller
         self._chance = chance
         self._prefix = prefix
-        self._refusals_tolerated = refusals_tolerated
+        self._refusal_seconds = refusal_seconds
+        self._rival_claims = rival_claims
         self._is_stopped = False
 
     def stop(self) -> None:
@@ -95,7 +98,7 @@ class WhooshStories:
             await self._claim(f"tasks/{task_id}/claim", {"agent_id": agent})
             self.history.accepted.append(CountedRequest(project, RequestKind.TASK_CLAIM, task, agent))
             self.history.task_holders[task_id] = agent
-            if self._chance.random() < 0.3:
+            for _ in range(self._rival_claims if self._chance.random() < 0.3 else 0):
                 await self._post(f"tasks/{task_id}/claim", {"agent_id": f"{project}-rival"}, is_refused=True)
             await self._caller.clock.sleep(self._chance.uniform(*WORK_SECONDS))
             may_fail = failures < FAILURES_PER_TASK
@@ -234,8 +237,9 @@ class WhooshStories:
     async def _claim(self, route: str, body: Mapping[str, Any]) -> None:
         await self._pause()
         reply = await self._caller.post(route, body)
-        for _ in range(self._refusals_tolerated):
+        for _ in range(round(self._refusal_seconds / RETRY_SECONDS)):
             if reply.status == HTTPStatus.CONFLICT:
+                await self._caller.clock.sleep(RETRY_SECONDS)
                 reply = await self._caller.post(route, body)
         _check_status(f"{route} {body}", reply, is_refused=False)
 

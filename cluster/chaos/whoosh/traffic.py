@@ -31,8 +31,8 @@ ISSUE_STORIES = ("issues-1", "issues-2", "issues-3", "issues-4")
 COUNCIL_STORIES = {"council-a": CallerHeaders.WALL_TIME, "council-b": CallerHeaders.NONE}
 FINISH_SECONDS = 120.0
 READ_SECONDS_EACH = 1.0
-WRONG_CLOCK_REFUSALS_PER_NODE = 2
-"""Each node may believe a wrong clock at first: that of the caller, and that of the load balancer."""
+WRONG_CLOCK_SECONDS_PER_NODE = 2.0
+"""Each node may believe a wrong clock for this long: that of the caller, and that of the load balancer."""
 
 
 def list_whoosh_projects(access: WhooshAccess, prefix: str) -> list[str]:
@@ -105,7 +105,7 @@ class WhooshTraffic:
             WhooshCaller(endpoint, self._clock, headers, pacer=self._pacer),
             Random(f"{self._seed}/{name}"),
             self._prefix.removesuffix("-"),
-            refusals_tolerated=WRONG_CLOCK_REFUSALS_PER_NODE * nodes,
+            refusal_seconds=WRONG_CLOCK_SECONDS_PER_NODE * nodes,
             history=self.history,
             create_plain_project=self._create_plain_project,
         )

@@ -168,7 +168,7 @@ async def read_agent_request(request: web.Request, named: str = "") -> WhooshReq
     )
     principal = WHOOSH_PRINCIPAL_PREFIX + resolve_acting_agent(call.caller, named or agent_in_body)
     hlc = get_proposal_header(request, "hlc") or ""
-    stated_times.record_stated_time(request, principal, hlc, get_proposal_header(request, "idem_key") or "")
+    stated_times.record_stated_time(request, principal, hlc)
     return call._replace(principal=principal)
 
 
@@ -258,6 +258,7 @@ async def propose_and_respond(
             response = responses.build_whoosh_response(answer, intent.says, created=intent.created)
             if isinstance(answer, Accepted) and not answer.duplicate:
                 response[IS_APPLIED_KEY] = True
+                arrival.record_step_of_connection(request, project_id, answer.seq)
             return response
     crowded = build_not_admitted_response(Code.OVERLOADED, f"{project_id} changes faster than this request can follow")
     return responses.build_outcome_response(crowded)
@@ -530,7 +531,7 @@ def _choose_preceding_hlc(request: web.Request, node: Node, *, in_log_time: bool
 
     Once the cluster has refused a proposal's time, a value from a fast clock is ignored, so that it refuses nothing.
     """
-    stated = HLC.parse(get_proposal_header(request, "hlc") or str(ZERO_HLC))
+    stated = stated_times.parse_hlc_header(get_proposal_header(request, "hlc") or str(ZERO_HLC))
     is_ahead = stated.ms > node.machine.position.stamp_us // 1000
     return ZERO_HLC if in_log_time and is_ahead else stated
 

@@ -1,11 +1,15 @@
 """Reads the times that show a delay on the way to this node: a caller's `hlc`, and a proxy's `X-Request-Start`.
 
-A slow clock looks like a delay. So each time is compared with the recent requests of the same sender.
+A slow clock looks like a delay. But a slow clock makes requests equally old however far apart they arrive, whereas the
+requests that a partition has held up arrive together. So each time is compared with the same sender's earlier ones.
 """
 
 import re
 from collections import deque
-from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from itertools import pairwise
 from typing import NamedTuple
 
 from aiohttp import web
@@ -17,54 +21,83 @@ from swoosh.errors import Malformed
 from swoosh.hlc import HLC
 
 SENDERS_MAX = 4_096
-RECENT_REQUESTS = 3
+FRESH_REQUESTS_KEPT = 3
+OLD_REQUESTS_KEPT = 8
 OLD_MS = 1_000
 """A request seems old if it arrives more than this long after the time that it states."""
 SAME_LAG_MS = 100
+BURST_MS = 500
+"""Requests that arrive within this time may have been held up together, and count as one."""
+TRUST_MS = 60_000
+"""A clock is believed for this long after a request has shown it to be right."""
 WALL_TIME_MS_MIN = 10**12
 """This was in 2001. A lower number is a counter, or has another unit."""
 _REQUEST_START_PATTERN = re.compile(r"(?:t=)?([0-9]{10}|[0-9]{13}|[0-9]{16})(?:\.([0-9]{1,9}))?")
 _MILLISECOND_DIGITS = 13
+_HLC_PATTERN = re.compile(
+    r"(?P<time>[0-9-]{10}T[0-9:]{8}(?:\.(?P<fraction>[0-9]{1,9}))?(?:Z|[+-][0-9:]{5}))#(?P<counter>.*)"
+)
 
 
-class _Lag(NamedTuple):
-    """Says how long after its stated time a request has arrived. Copies have the same ``key``, unless it is empty."""
+class _OldRequest(NamedTuple):
+    stated_ms: int
+    arrived_ms: int
 
-    ms: int
-    key: str
+    @property
+    def lag_ms(self) -> int:
+        return self.arrived_ms - self.stated_ms
+
+
+@dataclass(slots=True)
+class _SenderClock:
+    """Holds what one sender's requests have shown of its clock. ``old`` has only requests since the last fresh one."""
+
+    fresh_lags_ms: deque[int] = field(default_factory=lambda: deque(maxlen=FRESH_REQUESTS_KEPT))
+    fresh_at_ms: int | None = None
+    old: deque[_OldRequest] = field(default_factory=lambda: deque(maxlen=OLD_REQUESTS_KEPT))
+
+    def note_request(self, stated_ms: int, arrived_ms: int) -> None:
+        if arrived_ms - stated_ms <= OLD_MS:
+            self.fresh_lags_ms.append(arrived_ms - stated_ms)
+            self.fresh_at_ms = arrived_ms
+            self.old.clear()
+            return
+        is_copy = any(each.stated_ms == stated_ms for each in self.old)
+        is_in_burst = bool(self.old) and abs(arrived_ms - self.old[-1].arrived_ms) < BURST_MS
+        if not is_copy and not is_in_burst:
+            self.old.append(_OldRequest(stated_ms, arrived_ms))
+
+    def was_right_recently(self, now_ms: int) -> bool:
+        return self.fresh_at_ms is not None and abs(now_ms - self.fresh_at_ms) <= TRUST_MS
+
+    def is_slow(self) -> bool:
+        """Return whether the old requests are too many, or too much alike, to have been delayed."""
+        lags = sorted(each.lag_ms for each in self.old)
+        return len(lags) == OLD_REQUESTS_KEPT or any(later - lag <= SAME_LAG_MS for lag, later in pairwise(lags))
 
 
 class SenderClocks:
     """Remembers the latest requests of each sender, to tell a delayed request from a slow clock."""
 
     def __init__(self) -> None:
-        self._lags: dict[str, deque[_Lag]] = {}
+        self._clocks: dict[str, _SenderClock] = {}
 
-    def correct_stated_time(self, sender: str, stated_ms: int, arrived_ms: int, key: str) -> int | None:
+    def correct_stated_time(self, sender: str, stated_ms: int, arrived_ms: int) -> int | None:
         """Return the log's time by which a request was sent, or None if its sender's clock says nothing about that."""
-        recent = self._lags[sender] = self._lags.pop(sender, deque(maxlen=RECENT_REQUESTS))
-        if len(self._lags) > SENDERS_MAX:
-            del self._lags[next(iter(self._lags))]
-        lag_ms = arrived_ms - stated_ms
-        others = [each.ms for each in recent if not key or each.key != key]
-        if len(others) == len(recent):
-            recent.append(_Lag(lag_ms, key))
-        least_ms = min([lag_ms, *others])
-        if least_ms <= OLD_MS:
-            return stated_ms + max(0, least_ms)
-        return None if _is_clock_slow(lag_ms, others) else stated_ms
-
-
-def _is_clock_slow(lag_ms: int, earlier: Sequence[int]) -> bool:
-    """Return whether a sender's requests, which all seem old, are too many or too much alike to have been delayed."""
-    return len(earlier) == RECENT_REQUESTS or any(abs(lag_ms - each) <= SAME_LAG_MS for each in earlier)
+        clock = self._clocks[sender] = self._clocks.pop(sender, None) or _SenderClock()
+        if len(self._clocks) > SENDERS_MAX:
+            del self._clocks[next(iter(self._clocks))]
+        clock.note_request(stated_ms, arrived_ms)
+        if clock.was_right_recently(arrived_ms):
+            return stated_ms + max(0, min(clock.fresh_lags_ms))
+        return None if clock.is_slow() else stated_ms
 
 
 SENDER_CLOCKS = web.AppKey("sender_clocks", SenderClocks)
 
 
-def record_stated_time(request: web.Request, caller: str, hlc: str, key: str) -> None:
-    """Note on a request when its headers say that it was sent. ``hlc`` and ``key`` are empty if it lacks them."""
+def record_stated_time(request: web.Request, caller: str, hlc: str) -> None:
+    """Note on a request when its headers say that it was sent. ``hlc`` is empty if it lacks that header."""
     stated = {}
     if hlc and (hlc_ms := _parse_hlc_ms(hlc)):
         stated[f"caller {caller}"] = hlc_ms
@@ -75,18 +108,32 @@ def record_stated_time(request: web.Request, caller: str, hlc: str, key: str) ->
         return
     arrived_ms = estimate_arrival_ms(request)
     clocks = request.app[SENDER_CLOCKS]
-    corrected = [
-        clocks.correct_stated_time(sender, ms, arrived_ms, key and f"{key} {ms}") for sender, ms in stated.items()
-    ]
+    corrected = [clocks.correct_stated_time(sender, ms, arrived_ms) for sender, ms in stated.items()]
     if believed := [each for each in corrected if each is not None]:
         request[STATED_TIME_KEY] = min(believed)
 
 
+def parse_hlc_header(text: str) -> HLC:
+    """Parse a caller's `hlc`, whose time may have any form of RFC 3339. Raise ``Malformed`` if it is invalid.
+
+    No signature covers this header, so unlike the `hlc` of a proposal it needs no canonical form.
+    """
+    if found := _HLC_PATTERN.fullmatch(text):
+        with suppress(ValueError, OverflowError):  # the strict parser says what it expects
+            time = datetime.fromisoformat(found["time"]).astimezone(UTC)
+            text = f"{time.isoformat(timespec='milliseconds')}#{found['counter']}"
+    return HLC.parse(text)
+
+
 def _parse_hlc_ms(text: str) -> int | None:
+    """Return the last millisecond that a caller's `hlc` can mean, or None if it has no wall time."""
     try:
-        ms = HLC.parse(text).ms
+        ms = parse_hlc_header(text).ms
     except Malformed:
         return None
+    if found := _HLC_PATTERN.fullmatch(text):
+        missing_digits = max(0, 3 - len(found["fraction"] or ""))
+        ms += 10**missing_digits - 1
     return ms if ms >= WALL_TIME_MS_MIN else None
 
 
