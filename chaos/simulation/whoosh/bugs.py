@@ -22,7 +22,10 @@ def _take_a_burst_for_a_slow_clock() -> None:
 
 MUTANTS = {
     "take-a-burst-for-a-slow-clock": Mutant(
-        "old requests that arrive together show a slow clock", _take_a_burst_for_a_slow_clock
+        "old requests that arrive together show a slow clock",
+        _take_a_burst_for_a_slow_clock,
+        kind=f"{RequestKind.TASK_CLAIM} applied too often",
+        seed=29,
     ),
     "ignore-the-sockets-age": Mutant(
         "a request is as old as the moment when it is read",
