@@ -105,11 +105,24 @@ def parse_whoosh_response(path: str, status: int, body: bytes) -> dict[str, Any]
         return None
     try:
         if responses.is_ok_status(status):
-            document = msgspec.json.decode(body, type=dict[str, Any] | list[Any] | None)
+            document = msgspec.json.decode(_replace_broken_characters(body), type=dict[str, Any] | list[Any] | None)
             return document if isinstance(document, dict) else {"items": document}
     except DECODE_OR_DEPTH_ERRORS as error:
         raise WhooshReadError(f"the response to GET {path} is not a JSON object: {error}") from None
     raise WhooshReadError(f"GET {path} was answered with status {status}")
+
+
+_SURROGATE_ESCAPE_PATTERN = re.compile(
+    r"\\(?:\\|ud[89ab][0-9a-f]{2}\\ud[c-f][0-9a-f]{2}|(?P<lone>ud[89a-f][0-9a-f]{2}))", re.IGNORECASE
+)
+"""Matches the JSON escape of a backslash, of a pair of surrogates, or of a lone surrogate."""
+
+
+def _replace_broken_characters(body: bytes) -> str:
+    """Decode JSON text, with U+FFFD for each lone surrogate and each byte that is not UTF-8, as Go's parser does."""
+    return _SURROGATE_ESCAPE_PATTERN.sub(
+        lambda found: "\N{REPLACEMENT CHARACTER}" if found["lone"] else found[0], body.decode(errors="replace")
+    )
 
 
 STATE_BY_WHOOSH_STATUS = {

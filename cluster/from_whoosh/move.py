@@ -17,6 +17,7 @@ from urllib.parse import quote
 
 from msgspec.structs import replace
 
+from cluster.agents.issues.policy.long_issues import fit_issue_into_task
 from cluster.common import derived_ids, lenient
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.golden import HttpExchange, RequestSender
@@ -286,10 +287,11 @@ def _build_ingest_body(task: WhooshListedTask, own: str, numbers: set[str]) -> d
     ``own`` is the normalized address of the project's repository. ``numbers`` holds the issue numbers that are already
     in use in the project; this function adds the task's number to that set.
     """
-    given = {"body": task.text, "url": task.address, "labels": task.labels, "priority": task.priority}
+    title, text, _ = fit_issue_into_task(task.title, task.text, task.address or f"WHOOSH's task {task.name[:200]}")
+    given = {"body": text, "url": task.address, "labels": task.labels, "priority": task.priority}
     issue = {
         "number": task.issue_number,
-        "title": task.title,
+        "title": title,
         **{name: value for name, value in given.items() if value},
     }
     if own and task.repository and not is_same_repository(task.repository, own):  # it has numbers of its own

@@ -7,6 +7,7 @@ by title.
 import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
 
+from cluster.agents.issues.policy.long_issues import fit_issue_into_task
 from cluster.from_whoosh.legacy import WhooshListedTask
 from swoosh.task_ids import derive_task_id, slugify
 
@@ -62,11 +63,11 @@ def _format_name_mark(task: WhooshListedTask) -> str:
 
 
 def _format_number_and_title(task: WhooshListedTask) -> str:
-    return f"{derive_task_id(task.issue_number)} {task.title}"
+    return f"{derive_task_id(task.issue_number)} {_get_task_title(task)}"
 
 
 def _get_task_title(task: WhooshListedTask) -> str:
-    return task.title
+    return fit_issue_into_task(task.title, "", "").title
 
 
 def format_brief_item(task: WhooshListedTask) -> str:

@@ -311,6 +311,28 @@ async def test_tasks_that_share_a_number_or_a_title_are_each_imported_once(legac
             assert "task" not in (await legacy.run("whoosh", command, legacy.url, "--endpoint", url)).stdout
 
 
+async def test_a_long_issue_and_a_lone_surrogate_are_imported_once() -> None:
+    @web.middleware
+    async def with_lone_surrogate(request: web.Request, handler: Any) -> web.StreamResponse:
+        answer = await handler(request)
+        answer.body = answer.body.replace(b"HALF", rb"\ud83d \\ud83d \ud83d\ude00")
+        return answer
+
+    long = issue(1) | {"body": "Журнал. " * 50_000}
+    async with served(with_lone_surrogate) as legacy, node_with_atlas() as (url, _, session):
+        legacy.create("atlas")
+        for each in (long, issue(2) | {"title": "HALF"}, {"number": 3, "title": "long " * 1_000}):
+            legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": each}))
+        command = ("whoosh", "import", legacy.url, "--endpoint", url)
+        assert (await legacy.run(*command)).exit_code == 0
+        cut, broken, titled = await listed(session)
+        assert cut["description"].startswith(long["body"][:65_000])
+        assert cut["description"].endswith(f"The rest is in {long['html_url']}")
+        assert broken["title"] == "\N{REPLACEMENT CHARACTER} \\ud83d \N{GRINNING FACE}"
+        assert titled["description"] == ("long " * 1_000).strip()
+        assert "nothing is missing" in (await legacy.run(*command)).stderr
+
+
 @pytest.mark.slow
 async def test_a_removed_task_is_not_imported_again_and_a_hand_back_warns_of_it(legacy: Legacy) -> None:
     legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(1)}))

@@ -6,7 +6,6 @@ from cluster.agents.actions.base import ForgeOrigin
 from cluster.agents.actions.relaying import relay_steering_action
 from cluster.agents.councils import briefs
 from cluster.agents.forges.policy.comments import format_forge_user
-from cluster.agents.issues.policy import task_text
 from cluster.agents.issues.policy.facts import IssueFacts
 from cluster.agents.issues.policy.steps import (
     AddBrief,
@@ -57,7 +56,7 @@ async def propose_issue_step(board: Board, forge: ForgeKind, facts: IssueFacts, 
     if outcome.code not in _STEP_SPECIFIC_REFUSAL_CODES:
         kind = StepHeld if is_refused_by_hold(outcome) else Unavailable
         raise kind(f"the cluster refuses steps: {outcome} {outcome.help}".strip())
-    return task_text.explain_text_too_long(step) or to_short_line("; ".join(outcome.reasons), 300)
+    return to_short_line("; ".join(outcome.reasons), 300)
 
 
 async def _send_step(board: Board, forge: ForgeKind, facts: IssueFacts, step: IssueStep) -> Outcome | None:

@@ -28,6 +28,7 @@ _EXPLANATIONS: Mapping[OmissionCause | DownloadFailure, str] = {
     OmissionCause.HIDDEN_TEXT: "its hidden text, which the forge does not display",
     OmissionCause.GAP: "a passage could not be passed on,",
     OmissionCause.MISSING_END: "the rest could not be passed on, so the text ends",
+    OmissionCause.TOO_LONG: "its end, for which a task has no room",
     OmissionCause.NOT_PASSED_ON: "not passed on by a collaborator",
     OmissionCause.CHANGED_AFTERWARDS: "an outsider may have written or changed it after a collaborator pointed to it",
     OmissionCause.ONLY_HIDDEN: "only hidden text",

@@ -137,9 +137,22 @@ def test_without_the_label_a_task_stays_and_follows_no_edit(followed):
     assert followed.task().state == "DROPPED"
 
 
-@pytest.mark.parametrize(("text", "why"), [(SECRET, "a secret (api-key)"), ("x " * 40_000, "79,999 characters")])
-def test_a_text_that_the_cluster_refuses_is_sent_once_and_holds_up_nothing(site, text, why):
-    site.labelled(text=text)
+@pytest.mark.parametrize("author", ["grace", "eve"])
+def test_a_long_issue_gets_a_task_that_says_where_its_text_ends(site, author):
+    text = "\N{GRINNING FACE}" * 70_000
+    site.labelled(author, text=text)
+    site.start()
+    site.wait(30)
+    assert site.task().text.startswith(text[:50_000])
+    assert site.task().text.endswith(f"The rest is in {site.task().source}")
+    assert "longer than a task can be" in site.status()
+    assert "text now differs" not in site.status()
+    assert "TASK_EDITED" not in site.sent
+
+
+def test_a_text_that_the_cluster_refuses_is_sent_once_and_holds_up_nothing(site):
+    why = "a secret (api-key)"
+    site.labelled(text=SECRET)
     site.labelled()
     site.start()
     site.wait(30)

@@ -56,6 +56,7 @@ class OmissionCause(Enum):
     HIDDEN_TEXT = auto()
     GAP = auto()
     MISSING_END = auto()
+    TOO_LONG = auto()
     NOT_PASSED_ON = auto()
     CHANGED_AFTERWARDS = auto()
     ONLY_HIDDEN = auto()

@@ -22,6 +22,11 @@ def format_material_notices(material: Material) -> Iterator[str]:
             "brackets. Agents get what is displayed."
         )
     yield from _format_gaps(material)
+    if material.list_omissions(OmissionCause.TOO_LONG):
+        yield (
+            "The issue is longer than a task can be, so agents get its beginning and a link to the rest. "
+            "If they need the rest, attach it to a comment as a file."
+        )
     if count := len(material.list_omissions(OmissionCause.NOT_A_PICTURE)):
         yield (
             f"Agents do not get {format_count_with_noun(count, 'file')} that an outside contributor has attached, "

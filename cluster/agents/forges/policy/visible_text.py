@@ -16,6 +16,7 @@ from justhtml import JustHTML
 
 from cluster.agents.forges.policy.forge_markdown import END, GAP, LITERAL_DOLLAR, PLAIN_DOLLAR, render_forge_markdown
 from cluster.agents.forges.policy.material import GAP_NOTE, MISSING_END_NOTE
+from swoosh import limits
 
 _BLOCK_TAGS = re.compile("p|div|details|summary|dl|dt|dd|figure|figcaption|caption|center|section")
 _KEPT_TAGS = re.compile(
@@ -109,9 +110,13 @@ class _Element:
     items: int = 0
 
 
-@lru_cache(maxsize=256)
 def extract_visible_text(markdown: str) -> VisibleText:
     """Return the Markdown of what a forge displays of ``markdown``, with the addresses of links and pictures."""
+    extract = _extract_from_long_text if len(markdown) > limits.BRIEF_CHARS_MAX else _extract_from_short_text
+    return extract(markdown)
+
+
+def _extract(markdown: str) -> VisibleText:
     if not markdown:
         return VisibleText("", has_hidden_text=False)
     visible = _read_markdown(markdown)
@@ -122,6 +127,11 @@ def extract_visible_text(markdown: str) -> VisibleText:
         text = _keep_common_beginning(text, other.text)
     pictures = tuple(each for each in visible.pictures if f"![]({each})" in text)
     return VisibleText(_replace_markers(text), visible.has_hidden_text, pictures)
+
+
+_extract_from_short_text = lru_cache(maxsize=256)(_extract)
+_extract_from_long_text = lru_cache(maxsize=8)(_extract)
+"""Few long texts are cached, so that they cannot fill the memory."""
 
 
 def _read_markdown(markdown: str) -> VisibleText:

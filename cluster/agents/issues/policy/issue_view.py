@@ -16,12 +16,13 @@ from cluster.agents.forges.policy.items import (
     ForgeEventKind,
     ForgeIssue,
 )
-from cluster.agents.forges.policy.material import Material, Part, TextTrust, remove_gap_notes
+from cluster.agents.forges.policy.material import Material, Omission, OmissionCause, Part, TextTrust, remove_gap_notes
 from cluster.agents.forges.policy.mentions import is_addressed_to_swoosh, list_people_to_ask
 from cluster.agents.forges.policy.trust import Endorsement, decide_agent_text, remove_outside_quotations
 from cluster.agents.issues.policy.discussion import Discussion
-from cluster.agents.issues.policy.issue_tasks import hash_title_and_text
+from cluster.agents.issues.policy.issue_tasks import BRIEF_ISSUE_LABEL, hash_title_and_text
 from cluster.agents.issues.policy.issue_thread import IssueThread
+from cluster.agents.issues.policy.long_issues import fit_issue_into_task
 from cluster.common.received_text import sanitize_text
 from swoosh.state import BoardTask
 
@@ -108,7 +109,12 @@ class IssueView:
         authors = {issue.author, *self.editors}
         origin = self.thread.issue_origin
         part = decide_agent_text(issue.text, authors, self.writers, endorsements, title=issue.title, origin=origin)
-        return replace(part, title=sanitize_text(part.title), text=sanitize_text(part.text), is_task_text=True)
+        part = replace(part, title=sanitize_text(part.title), text=sanitize_text(part.text), is_task_text=True)
+        if self.label in (BOARD_BRIEF_LABEL, BRIEF_ISSUE_LABEL):  # half a brief would be verified as if it were whole
+            return part
+        title, text, is_cut = fit_issue_into_task(part.title, part.text, issue.url)
+        cut = [Omission(part.name, OmissionCause.TOO_LONG)] if is_cut else []
+        return replace(part, title=title, text=text, omissions=(*part.omissions, *cut))
 
     def collect_material(self, task: BoardTask, *, has_current_text: bool) -> Material:
         """Return what agents get of the issue, as far as that is known without downloads.

@@ -11,9 +11,8 @@ from cluster.agents.forges.policy.trust import TextTrust
 from cluster.agents.issues.policy.edit_messages import decide_edit_message
 from cluster.agents.issues.policy.issue_tasks import can_change_task_text, hash_title_and_text, is_task_label_removed
 from cluster.agents.issues.policy.issue_view import IssueView, select_unhandled_events
-from cluster.agents.issues.policy.steps import AddIssueTask, EditTask, IssueStep, SteerTask
+from cluster.agents.issues.policy.steps import EditTask, IssueStep, SteerTask
 from cluster.agents.policy.issue_notes import IssueNoteTopic, build_note_event, read_latest_issue_note
-from swoosh import limits
 from swoosh.state import BoardTask, SteeringAction
 
 
@@ -84,17 +83,6 @@ def _is_passed_on_without_task_label(view: IssueView, task: BoardTask) -> bool:
     labellers = {event.by for event in view.conversation.events if event.kind is ForgeEventKind.LABELLED}
     are_all_labels_from_writers = labellers <= view.writers
     return view.is_author_outsider and are_all_labels_from_writers and not view.differs_from_task(task)
-
-
-def explain_text_too_long(step: IssueStep) -> str | None:
-    """Explain why the title or text of a step is too long for the board. Return None if both fit."""
-    if not isinstance(step, AddIssueTask | EditTask):
-        return None
-    if len(step.title) > limits.TEXT_CHARS_MAX:
-        return f"its title has {len(step.title):,} characters, and at most {limits.TEXT_CHARS_MAX:,} can be kept"
-    if len(step.text) > limits.BRIEF_CHARS_MAX:
-        return f"its text has {len(step.text):,} characters, and at most {limits.BRIEF_CHARS_MAX:,} can be kept"
-    return None
 
 
 def _build_edit(view: IssueView) -> EditTask:
