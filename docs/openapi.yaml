@@ -728,6 +728,20 @@ paths:
     head: {tags: [health], operationId: headReady, summary: The same probe without a body, security: [{}], responses: *probe}
     options: *options
 
+  /health/standalone:
+    get:
+      tags: [health]
+      operationId: standalone
+      summary: "A probe that passes if the node is ready, and passes no requests on to a WHOOSH"
+      security: [{}]
+      responses: &standalone
+        "200": {$ref: "#/components/responses/ProbeHolds"}
+        "400": {$ref: "#/components/responses/Refused"}
+        "404": {description: "The node is in front of a WHOOSH, so only its caller may repeat a write on WHOOSH's routes", content: {text/plain: {schema: {type: string}}}}
+        "503": {$ref: "#/components/responses/ProbeFails"}
+    head: {tags: [health], operationId: headStandalone, summary: The same probe without a body, security: [{}], responses: *standalone}
+    options: *options
+
   /leader:
     get: {tags: [health], operationId: leader, summary: "A probe that passes if this node is the leader", security: [{}], responses: *probe}
     head: {tags: [health], operationId: headLeader, summary: The same probe without a body, security: [{}], responses: *probe}
@@ -2871,7 +2885,7 @@ components:
             nodes: {type: array, items: {type: string}, description: "The nodes that have `whoosh.legacy_url`"}
             missing: {type: array, items: {type: string}, description: The nodes that did not answer}
         task_statuses: {type: object, additionalProperties: {type: string}, description: "What WHOOSH's own statuses mean, from `whoosh.task_statuses`"}
-        untold: {type: integer, description: "How many changes could not be passed on to WHOOSH, summed over all nodes"}
+        untold: {type: integer, description: "How many changes WHOOSH may have missed, summed over all nodes"}
         left_to_whoosh: {type: integer, description: "How many calls of switched parts only WHOOSH could answer, summed over all nodes"}
         age_s: {type: [number, "null"], description: "The age of this report in seconds. It is null while the node catches up"}
       additionalProperties: false

@@ -15,7 +15,7 @@ class WhooshCallStats(msgspec.Struct, frozen=True):
         failed: Counts the failed calls.
         took: Counts the calls in each of `LATENCY_BUCKETS_MS`, with one more bucket for slower calls.
         start: Identifies this start of the node. It is empty for a sum, and for a node without a WHOOSH.
-        untold: Counts the changes that SWOOSH made but WHOOSH did not accept.
+        untold: Counts the changes that SWOOSH made but WHOOSH may have missed.
         left_to_whoosh: Counts the calls that only WHOOSH could answer, although their part was switched.
     """
 

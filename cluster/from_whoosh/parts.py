@@ -17,6 +17,13 @@ With `legacy`, WHOOSH answers. With `shadow`, WHOOSH answers, and SWOOSH's resul
 WHOOSH's. With `swoosh`, SWOOSH answers and forwards the change to WHOOSH, so that the switch can be undone.
 """
 
+AGENT_PATH_PREFIX = "/api/v1/agents/"
+"""Is the prefix of the routes for agents.
+
+Changes on these routes go to both SWOOSH and WHOOSH, because either system may ask agents to join councils, and so must
+know the agents.
+"""
+
 _PART_BY_PATH_PREFIX: tuple[tuple[str, WhooshPartName], ...] = (
     ("/api/v1/tasks/ingest", "ingestion"),
     ("/webhooks/", "ingestion"),

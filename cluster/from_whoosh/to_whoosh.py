@@ -3,9 +3,12 @@
 `parts.py` decides which system answers. A call that WHOOSH answers passes through unchanged, with its headers, streams
 and errors, and takes as long as it needs. A change that SWOOSH answers is also sent to WHOOSH before the caller gets
 the response. So both systems have the same data, and a part of the API can be switched back at any moment. If WHOOSH
-does not accept the change, the response stays the same, and `GET /rollout` counts the call. WHOOSH still answers calls
+may have missed the change, the response stays the same, and `GET /rollout` counts the call. WHOOSH still answers calls
 about things that SWOOSH does not know, such as a project that began before the switch. But only SWOOSH decides about a
 council that SWOOSH stores, because otherwise two agents could get the same role.
+
+WHOOSH knows nothing of idempotency keys. So this module must never send it a write twice, except after a 429, nor one
+that has waited (freshness.py), nor one that SWOOSH has recognised as a copy (duplicates.py).
 
 Without `whoosh.legacy_url`, this module does nothing.
 """
@@ -21,19 +24,20 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from cluster.from_whoosh.calls import WhooshCallStats
+from cluster.from_whoosh.duplicates import SentChanges, is_duplicate_or_late
+from cluster.from_whoosh.freshness import FreshnessCheck, StaleRequestError
 from cluster.from_whoosh.legacy import ANSWERED_BY_HEADER, DocumentReader
 from cluster.from_whoosh.mesh import MeshFallback
 from cluster.from_whoosh.names import ProjectIdTranslator, TaskIdTranslator
-from cluster.from_whoosh.parts import find_api_part_for_path, get_routing_mode
+from cluster.from_whoosh.parts import AGENT_PATH_PREFIX, RoutingMode, find_api_part_for_path, get_routing_mode
 from cluster.from_whoosh.traffic import TrafficRecorder
 from cluster.http import responses
 from cluster.http.access import is_whoosh_path
 from cluster.http.legacy_proxy import HeaderPairs, build_forwarded_headers, relay_response
 from cluster.http.request import IS_PROXIED_REQUEST_KEY, LIMITS_APP_KEY, Handler, read_limited_body
-from cluster.http.whoosh.adapter import IS_LATE_KEY
 from cluster.http.whoosh.arrival import IS_DECIDED_BY_WHOOSH_KEY
 from cluster.http.whoosh.webhooks import LATE_RESPONSE_KEY
-from cluster.network.outbound import GRACE_END_MARGIN_SECONDS, OutboundBlocked, OutboundHttpTransport, is_busy_reply
+from cluster.network.outbound import GRACE_END_MARGIN_SECONDS, OutboundBlocked, OutboundHttpTransport
 from cluster.node.node import Node
 from cluster.runtime.clock import run_with_timeout
 from cluster.runtime.together import run_until_first_ends
@@ -48,12 +52,6 @@ MirrorCallback = Callable[[str, str, bytes], None]
 SYNC_TIMEOUT_SECONDS = 2.0
 SWOOSH_ONLY_PATHS = ("/webhooks/github", "/webhooks/gitlab")
 """Lists the webhook routes that only SWOOSH has, which are therefore never forwarded to WHOOSH."""
-_AGENT_PATH_PREFIX = "/api/v1/agents/"
-"""Is the prefix of the routes for agents.
-
-Changes on these routes go to both SWOOSH and WHOOSH, because either system may ask agents to join councils, and so must
-know the agents.
-"""
 
 _log = structlog.get_logger(__name__)
 
@@ -80,6 +78,8 @@ class WhooshProxy:
         self._names = ProjectIdTranslator(node.machine.has_project, read, node.clock)
         self._tasks = TaskIdTranslator(node, read)
         self._mesh = MeshFallback(read, node.clock)
+        self._freshness = FreshnessCheck(node.clock)
+        self._sent_changes = SentChanges()
         self.recorder = TrafficRecorder(node)
 
     def add_middleware(self, app: web.Application) -> None:
@@ -124,6 +124,7 @@ class WhooshProxy:
             body = await read_limited_body(
                 request, limits.BATCH_BODY_BYTES_MAX, node.clock, request.app[LIMITS_APP_KEY].body
             )
+        self._freshness.record_arrival(request)
         self.recorder.record_if_webhook(request, body)
         if by == "swoosh":
             response = await handler(request)
@@ -135,10 +136,26 @@ class WhooshProxy:
                 if changes:
                     await self._send_to_whoosh_if_accepted(response, request, body)
                 return response
-        elif changes and request.path.startswith(_AGENT_PATH_PREFIX):
-            request[IS_DECIDED_BY_WHOOSH_KEY] = True
-            with suppress(TimeoutError):  # WHOOSH answers, so its callers do not wait for this cluster
-                await run_with_timeout(node.clock, SYNC_TIMEOUT_SECONDS, handler(request))
+        elif changes and request.path.startswith(AGENT_PATH_PREFIX):
+            self._freshness.raise_if_stale(request)
+            noting = asyncio.create_task(self._note_agent(request, handler))  # meanwhile: it may wait for a leader
+            try:
+                return await self._pass_on(request, body, by, noting)
+            finally:
+                await asyncio.wait([noting])
+        return await self._pass_on(request, body, by)
+
+    async def _note_agent(self, request: web.Request, handler: Handler) -> None:
+        """Let SWOOSH note an agent's request that WHOOSH answers, unless that takes long."""
+        request[IS_DECIDED_BY_WHOOSH_KEY] = True
+        with suppress(TimeoutError):
+            await run_with_timeout(self._node.clock, SYNC_TIMEOUT_SECONDS, handler(request))
+
+    async def _pass_on(
+        self, request: web.Request, body: bytes, by: RoutingMode, noting: asyncio.Task[None] | None = None
+    ) -> web.StreamResponse:
+        """Let WHOOSH answer a request. The caller gets the response once ``noting`` is done."""
+        changes = request.method not in responses.READ_METHODS
         request[IS_PROXIED_REQUEST_KEY] = True
         if request.headers.get("Upgrade", "").lower() == "websocket":
             return await self._proxy_websocket(request, is_switched=by == "swoosh")
@@ -150,6 +167,8 @@ class WhooshProxy:
         ending = asyncio.ensure_future(self._wait_until_outbound_blocked())
         ending.add_done_callback(lambda _: answer.close())
         try:
+            if noting is not None:
+                await asyncio.wait([noting])
             return await relay_response(request, answer)
         finally:
             ending.cancel()
@@ -169,7 +188,14 @@ class WhooshProxy:
         """
         url, headers = self._build_url_and_headers(request, path)
         patience = self._node.outbound_rules.seconds_left()
-        answer = await self._http.open_proxied_response(request.method, url, headers, body, patience)
+
+        def check() -> None:
+            # A webhook that has got a 202 is never repeated, so its sender relies on this node.
+            if request.method not in responses.READ_METHODS and LATE_RESPONSE_KEY not in request:
+                self._freshness.raise_if_stale(request)
+
+        check()
+        answer = await self._http.open_proxied_response(request.method, url, headers, body, patience, check)
         if compared and answer.status < HTTPStatus.INTERNAL_SERVER_ERROR:
             self._offer(request.method, path, body)
         return answer
@@ -190,14 +216,20 @@ class WhooshProxy:
     ) -> None:
         """Send the change in ``request`` to WHOOSH too, if SWOOSH's ``response`` shows that SWOOSH accepted it.
 
-        If SWOOSH's outcome is unknown, only count the change as not sent to WHOOSH. A late request is no change.
+        If SWOOSH's outcome is unknown, only count the change as missed. A duplicate or a late request is no change.
         """
-        if IS_LATE_KEY in response:
-            return
-        if response.status < HTTPStatus.BAD_REQUEST:
+        if response.status >= HTTPStatus.BAD_REQUEST:
+            if response.get(responses.REFUSAL_CODE_KEY) == Code.OUTCOME_UNKNOWN:
+                self._count_missed_change(request, "its outcome in SWOOSH is unknown")
+        elif not is_duplicate_or_late(request, response):
+            self._sent_changes.add(request, body, response)
             await self._sync_change_to_whoosh(request, body)
-        elif response.get(responses.REFUSAL_CODE_KEY) == Code.OUTCOME_UNKNOWN:
-            self.calls = replace(self.calls, untold=self.calls.untold + 1)
+        elif self._sent_changes.may_have_missed_first(request, body, response):
+            self._count_missed_change(request, "this is a copy, and this node has not sent the first request")
+
+    def _count_missed_change(self, request: web.Request, reason: str) -> None:
+        self.calls = replace(self.calls, untold=self.calls.untold + 1)
+        _log.warning("WHOOSH may have missed a change", method=request.method, path=request.path, reason=reason)
 
     async def _sync_change_to_whoosh(self, request: web.Request, body: bytes) -> None:
         """Ask WHOOSH to make the change in ``request`` too, and wait at most `SYNC_TIMEOUT_SECONDS`.
@@ -216,23 +248,22 @@ class WhooshProxy:
         except (OutboundBlocked, RequestNotSent, ResponseLost, TimeoutError) as error:
             reason = str(error) or "it does not answer"
         if reason:
-            self.calls = replace(self.calls, untold=self.calls.untold + 1)
-            _log.warning("WHOOSH did not take a change", method=request.method, path=request.path, reason=reason)
+            self._count_missed_change(request, reason)
 
     async def _send_to_whoosh_with_retries(
         self, request: web.Request, path: str, body: bytes
     ) -> aiohttp.ClientResponse:
         """Send a change to WHOOSH, and return WHOOSH's response.
 
-        If WHOOSH is busy and asks for a pause, wait and retry, as long as the pause ends within `SYNC_TIMEOUT_SECONDS`.
+        After a 429, wait and retry, as long as the pause ends within `SYNC_TIMEOUT_SECONDS`. A 503 may come from a
+        proxy, after WHOOSH has made the change.
         """
         clock = self._node.clock
         until = clock.monotonic() + SYNC_TIMEOUT_SECONDS
         while True:
             answer = await self._send_to_whoosh(request, path, body, compared=False)
-            reply = build_http_reply(answer, b"")
-            pause = parse_retry_after(reply)
-            if not is_busy_reply(reply) or not pause or clock.monotonic() + pause >= until:
+            pause = parse_retry_after(build_http_reply(answer, b""))
+            if answer.status != HTTPStatus.TOO_MANY_REQUESTS or not pause or clock.monotonic() + pause >= until:
                 return answer
             answer.close()
             await clock.sleep(pause)
@@ -304,6 +335,9 @@ def _build_whoosh_unreachable_response(error: Exception) -> web.Response:
     match error:
         case Malformed():
             return responses.build_refusal_response(error.code, error.reason)
+        case StaleRequestError():
+            reason = f"{error}, so it was not passed on to WHOOSH; send it again if you still want it"
+            return responses.build_outcome_response(build_not_admitted_response(Code.OVERLOADED, reason))
         case ResponseLost():
             return responses.build_outcome_response(build_unknown_outcome_response(f"WHOOSH did not answer: {error}"))
         case _:

@@ -1,4 +1,4 @@
-"""Reports the health of the node, with one document for people and monitors, and four probes for load balancers.
+"""Reports the health of the node, with one document for people and monitors, and five probes for load balancers.
 
 `GET /health` responds with 200 as long as the process serves requests, even if the node has not caught up or has no
 leader. Otherwise a container's health check would restart the node, which helps in neither case. The probes respond
@@ -6,6 +6,7 @@ with 200 or 503 and one line of text.
 """
 
 from collections.abc import Mapping
+from http import HTTPStatus
 from typing import Any, Literal, NamedTuple
 
 from aiohttp import web
@@ -40,7 +41,7 @@ from swoosh.status.project_status import get_project_condition
 routes = web.RouteTableDef()
 
 
-PROBE_PATHS = ("/health/live", "/health/ready", "/leader", "/follower")
+PROBE_PATHS = ("/health/live", "/health/ready", "/health/standalone", "/leader", "/follower")
 """Load balancers poll these paths."""
 HIDDEN_PROBLEM = "has a problem; a key for all projects shows it"
 """The text of a problem may name any project, so a caller who may not read them all gets this instead."""
@@ -380,6 +381,19 @@ async def get_readiness_probe(request: web.Request) -> web.Response:
         return responses.build_health_probe_response(False, f"{lag} entries behind")
     problem = _find_probe_problem(request)
     return responses.build_health_probe_response(problem is None, problem or "ready")
+
+
+@routes.get("/health/standalone")
+@requires(Permission.NONE, before_catch_up=True)
+async def get_standalone_probe(request: web.Request) -> web.Response:
+    """Respond as the readiness probe does, but with 404 if this node may pass requests on to a WHOOSH.
+
+    Only without a WHOOSH may a proxy repeat a write on WHOOSH's routes. Nodes of 0.14.0 also respond with 404.
+    """
+    if request.app[NODE_APP_KEY].config.whoosh.legacy_url:
+        return web.Response(status=HTTPStatus.NOT_FOUND, text="this node is in front of a WHOOSH\n")
+    problem = _find_probe_problem(request)
+    return responses.build_health_probe_response(problem is None, problem or "standalone")
 
 
 @routes.get("/leader")

@@ -22,6 +22,7 @@ import structlog
 from aiohttp import web
 
 from cluster.http import responses
+from cluster.http.access import is_whoosh_path
 from cluster.http.connections import serve_app_on_port
 from cluster.http.hop_headers import remove_hop_by_hop_headers
 from cluster.http.request import read_limited_body
@@ -33,6 +34,7 @@ from swoosh.client.endpoints import build_proxy_endpoint_order
 from swoosh.client.proxies import find_cluster_proxy
 from swoosh.client.retry import Policy
 from swoosh.client.shim import OutcomeUnknown, Shim, build_prefer_header, fetch_current_window
+from swoosh.client.standalone import WHOOSH_RESPONSE_SECONDS, send_standalone_probe
 from swoosh.client.transport import ProxyUpstream, RequestNotSent, ResponseLost, describe_request_error
 from swoosh.errors import Malformed
 from swoosh.outcome import Code, build_not_admitted_response, build_unknown_outcome_response
@@ -121,14 +123,22 @@ class ShimProxy:
             return await fetch_current_window(self._upstream.session, base, request.headers, find_cluster_proxy(base))
 
         call = OriginalRequest(request.path, request.headers, body)
-        return await self._shim.carry(call, send, ask_window)
+        return await self._shim.carry(call, send, ask_window, self._probe_if_standalone)
+
+    async def _probe_if_standalone(self) -> int | None:
+        base = self._endpoints.urls[0]
+        status = await send_standalone_probe(self._upstream.session, base, find_cluster_proxy(base))
+        if status is None:
+            self._endpoints.move_to_end(base)
+        return status
 
     async def _forward_non_post_request(
         self, request: web.Request, headers: HeaderPairs, body: bytes
     ) -> aiohttp.ClientResponse:
         """Forward a request that is not a POST, and return the endpoint's response.
 
-        For a read, try each endpoint in turn without a pause. Send a request with any other method only once.
+        For a read, try each endpoint in turn without a pause, unless WHOOSH may have responded. Send a request with any
+        other method only once.
         """
         for left in reversed(range(len(self._endpoints.urls) if request.method in responses.READ_METHODS else 1)):
             try:
@@ -139,18 +149,24 @@ class ShimProxy:
                 continue
             if not left or answer.status != HTTPStatus.SERVICE_UNAVAILABLE:
                 return answer
+            if responses.CLUSTER_HEADER not in answer.headers and await self._may_reach_whoosh(request):
+                return answer
             answer.release()
         raise AssertionError("the last endpoint answers or raises")
+
+    async def _may_reach_whoosh(self, request: web.Request) -> bool:
+        return is_whoosh_path(request.path) and not await self._shim.standalone.is_standalone(self._probe_if_standalone)
 
     async def _send_to_first_endpoint(
         self, request: web.Request, headers: HeaderPairs, body: bytes
     ) -> aiohttp.ClientResponse:
         """Send the request once to the first endpoint. An endpoint that fails moves to the end of the list."""
         endpoint = self._endpoints.urls[0]
+        idle = WHOOSH_RESPONSE_SECONDS if is_whoosh_path(request.path) else IDLE_TIMEOUT_SECONDS
         try:
             async with self._endpoints.abandon_if_silent(endpoint):
                 answer = await self._upstream.open(
-                    request.method, endpoint + request.rel_url.raw_path_qs, headers, body, idle=IDLE_TIMEOUT_SECONDS
+                    request.method, endpoint + request.rel_url.raw_path_qs, headers, body, idle=idle
                 )
         except BaseException as error:
             self._record_endpoint_result(endpoint, str(error) or type(error).__name__, failed=True)

@@ -25,7 +25,7 @@ STARVED_TIME_SLICE_SECONDS = 0.25
 """A node that is short of processor time needs this long for as much work. Requests would otherwise expire unread."""
 STARVED_ITERATIONS_BETWEEN_SLICES = 12
 """Requests of peers take several iterations of the loop, and must not wait for such a long slice in each."""
-_PROBE_PREFIXES = (b"GET /health/live ", b"GET /health/ready ", b"GET /leader ")
+_PROBE_PREFIXES = (b"GET /health/live ", b"GET /health/ready ", b"GET /health/standalone ", b"GET /leader ")
 _SIGNER_PATTERN = re.compile(rb'"signer": ?"([\x21\x23-\x5b\x5d-\x7e]{1,%d})"' % limits.SIGNER_CHARS_MAX)
 
 

@@ -26,7 +26,7 @@ from collections.abc import AsyncIterable, Awaitable, Callable, Collection, Iter
 from contextlib import contextmanager, suppress
 from fnmatch import fnmatchcase
 from ipaddress import ip_address
-from types import MappingProxyType
+from types import MappingProxyType, SimpleNamespace
 from typing import NamedTuple, Protocol
 from urllib.parse import urlsplit
 from weakref import WeakSet
@@ -535,7 +535,9 @@ class OutboundHttpTransport:
         self._proxy = proxy
         self._no_proxy = no_proxy
         self._session = _create_client_session(context, CONNECTIONS_PER_SYSTEM)
-        self._passing_on = _create_client_session(context, 0)  # the listener limits how many callers there are
+        tracing = aiohttp.TraceConfig()
+        tracing.on_request_headers_sent.append(_call_before_sending)
+        self._passing_on = _create_client_session(context, 0, tracing)  # the listener limits how many callers there are
 
     def _select_proxy(self, url: str) -> str | None:
         return self._proxy if self._proxy and not is_proxy_exception(url, self._no_proxy) else None
@@ -570,11 +572,18 @@ class OutboundHttpTransport:
             )
 
     async def open_proxied_response(
-        self, method: str, url: str, headers: Iterable[tuple[str, str]], body: bytes, patience: float
+        self,
+        method: str,
+        url: str,
+        headers: Iterable[tuple[str, str]],
+        body: bytes,
+        patience: float,
+        before_sending: Callable[[], None],
     ) -> aiohttp.ClientResponse:
         """Pass a caller's request on to ``url``, and return the response without reading its body.
 
-        The caller of this method must close the response.
+        The request is sent at most once. ``before_sending`` is called once there is a connection, and may raise
+        ``RequestNotSent``. The caller of this method must close the response.
 
         Raise ``RequestNotSent`` or ``ResponseLost`` if there is no response.
         """
@@ -587,6 +596,8 @@ class OutboundHttpTransport:
                 proxy=self._select_proxy(url),
                 timeout=aiohttp.ClientTimeout(total=None if math.isinf(patience) else patience, sock_connect=2.0),
                 allow_redirects=False,
+                middlewares=(transport.build_single_attempt_middleware(),),
+                trace_request_ctx={"before_sending": before_sending},
             )
 
     async def open_websocket(self, url: str, headers: Iterable[tuple[str, str]]) -> aiohttp.ClientWebSocketResponse:
@@ -600,7 +611,17 @@ class OutboundHttpTransport:
         await self._passing_on.close()
 
 
-def _create_client_session(context: ssl.SSLContext, per_host: int) -> aiohttp.ClientSession:
+async def _call_before_sending(
+    _: aiohttp.ClientSession, trace: SimpleNamespace, __: aiohttp.TraceRequestHeadersSentParams
+) -> None:
+    """Run a request's last check. In spite of the signal's name, aiohttp sends it before it writes the headers."""
+    if trace.trace_request_ctx is not None:
+        trace.trace_request_ctx["before_sending"]()
+
+
+def _create_client_session(
+    context: ssl.SSLContext, per_host: int, *tracing: aiohttp.TraceConfig
+) -> aiohttp.ClientSession:
     """Create an HTTP session with at most ``per_host`` connections to each address, where 0 means unlimited.
 
     The total number of connections is not limited.
@@ -619,6 +640,7 @@ def _create_client_session(context: ssl.SSLContext, per_host: int) -> aiohttp.Cl
         headers={"Accept-Encoding": "identity"},  # a small compressed reply could fill the memory
         auto_decompress=False,
         trust_env=False,
+        trace_configs=list(tracing),
     )
 
 

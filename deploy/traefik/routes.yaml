@@ -1,4 +1,4 @@
-# Traefik 3.7 in front of a SWOOSH cluster, for its file provider. Enter your nodes, add your Host(…) to both rules, and
+# Traefik 3.7 in front of a SWOOSH cluster, for its file provider. Enter your nodes, add your Host(…) to all rules, and
 # list Traefik's own address in the nodes' http.trusted_proxies. See docs/deploy.md#use-your-own-load-balancer.
 http:
   routers:
@@ -6,6 +6,10 @@ http:
       rule: PathPrefix(`/`)
       middlewares: [swoosh-headers, swoosh-retry]
       service: swoosh
+    swoosh-whoosh:
+      rule: (PathPrefix(`/api/v1/`) || PathPrefix(`/webhooks/`) || Path(`/command`) || Path(`/admin/health/details`))
+      middlewares: [swoosh-headers, swoosh-retry]
+      service: swoosh-whoosh
     swoosh-backup:  # the node first reads its whole snapshot, which takes longer than swoosh-ready allows
       rule: Path(`/admin/backup`)
       middlewares: [swoosh-headers]
@@ -30,6 +34,20 @@ http:
           - url: http://127.0.0.1:8103
         healthCheck: {path: /health/ready, interval: 500ms, timeout: 1s}
         serversTransport: swoosh
+    swoosh-whoosh:  # nodes in front of a WHOOSH get five minutes
+      failover: {service: swoosh-standalone, fallback: swoosh-patient}
+    swoosh-standalone:
+      loadBalancer:
+        servers: *nodes
+        healthCheck: {path: /health/standalone, interval: 500ms, timeout: 1s}
+        serversTransport: swoosh
+    swoosh-patient:
+      failover: {service: swoosh-patient-ready, fallback: swoosh-running}
+    swoosh-patient-ready:
+      loadBalancer:
+        servers: *nodes
+        healthCheck: {path: /health/ready, interval: 500ms, timeout: 1s}
+        serversTransport: swoosh-patient
     swoosh-running:
       loadBalancer:
         servers: *nodes
@@ -38,3 +56,5 @@ http:
   serversTransports:
     swoosh:  # a node sends its own 503 after 10 s
       forwardingTimeouts: {dialTimeout: 1s, responseHeaderTimeout: 12s}
+    swoosh-patient:
+      forwardingTimeouts: {dialTimeout: 1s, responseHeaderTimeout: 5m}

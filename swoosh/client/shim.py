@@ -13,6 +13,9 @@ The shim must never change a value that the caller set, and never repeat a reque
 ``OutcomeUnknown``. Once a node has responded, the shim does not return another server's response to a proposal. On
 WHOOSH's routes it returns any server's response, which may be WHOOSH's own.
 
+WHOOSH ignores keys. So unless the cluster is standalone (standalone.py), the shim waits long for a response on WHOOSH's
+routes, and repeats only a request that was certainly not applied.
+
 For callers that cannot be changed, `swoosh shim` does the same as a proxy (cluster/http/legacy_proxy.py).
 """
 
@@ -37,6 +40,12 @@ from swoosh.client.additions import (
 from swoosh.client.responders import Responder, ResponderTracker, describe_other_responder
 from swoosh.client.retry import AttemptStatus, Policy, RetryBackoff
 from swoosh.client.stamps import HlcGenerator
+from swoosh.client.standalone import (
+    WHOOSH_RESPONSE_SECONDS,
+    StandaloneProbe,
+    StandaloneTracker,
+    send_standalone_probe,
+)
 from swoosh.client.transport import (
     ClientClock,
     ClientEntropy,
@@ -151,6 +160,7 @@ class Shim:
         self._entropy = entropy or SystemClientEntropy()
         self._stamps = HlcGenerator(self._clock)
         self._responders = ResponderTracker()
+        self.standalone = StandaloneTracker(self._clock)
         self._window = ""
         self._window_until = 0.0
         self._asking: asyncio.Task[None] | None = None
@@ -185,19 +195,28 @@ class Shim:
 
         proxy = str(request.proxy) if request.proxy else None
         try:
-            return await self.carry(call, send, lambda: fetch_current_window(request.session, base, headers, proxy))
+            return await self.carry(
+                call,
+                send,
+                lambda: fetch_current_window(request.session, base, headers, proxy),
+                lambda: send_standalone_probe(request.session, base, proxy),
+            )
         except (RequestNotSent, ResponseLost) as error:
             raise error.__cause__ or error from None
 
     # --- one call -----------------------------------------------------------------------------------------------------
 
     async def carry[A: ShimResponse](
-        self, call: OriginalRequest, send: Callable[[AmendedRequest, float], Awaitable[A]], ask_window: WindowFetcher
+        self,
+        call: OriginalRequest,
+        send: Callable[[AmendedRequest, float], Awaitable[A]],
+        ask_window: WindowFetcher,
+        probe: StandaloneProbe,
     ) -> A:
         """Send the POST request ``call``, with its missing fields added, until a node gives a final response or time
         runs out. Return the last response.
 
-        ``send`` makes one attempt, which ends after the given number of seconds.
+        ``send`` makes one attempt, and asks the node to respond within the given number of seconds.
 
         Raises:
             OutcomeUnknown: time ran out, and an earlier attempt may have been applied.
@@ -211,8 +230,9 @@ class Shim:
         may_be_applied = False
         dropped = set[str]()
         while True:
+            is_standalone = place is not Place.HEADERS or await self.standalone.is_standalone(probe)
             amended = await self._add_missing_fields(call, key, dropped, ask_window)
-            result = await self._send_attempt(send, amended, deadline)
+            result = await self._send_attempt(send, amended, deadline, may_reach_whoosh=not is_standalone)
             if outage := self._describe_outage(call.path, result):
                 may_be_applied = True
                 delay = pauses.next_delay_seconds(result.reply)
@@ -230,15 +250,21 @@ class Shim:
                     return result.answer
             elif result.fate is AttemptStatus.IN_DOUBT:
                 may_be_applied = True
-            may_repeat = (
-                result.fate is not AttemptStatus.IN_DOUBT
-                or place is not Place.NOWHERE
-                or call.path in _IDEMPOTENT_PATHS
-            )
+                if is_standalone is None:
+                    is_standalone = await self._wait_until_known_if_standalone(probe, deadline)
+            is_repeatable = is_standalone and (place is not Place.NOWHERE or call.path in _IDEMPOTENT_PATHS)
+            may_repeat = result.fate is not AttemptStatus.IN_DOUBT or is_repeatable
             if not may_repeat or not await retry.wait_if_time_left_for_retry(
                 self._clock, pauses.next_delay_seconds(result.reply), deadline
             ):
                 return _return_last_response_or_raise(result, may_be_applied, amended)
+
+    async def _wait_until_known_if_standalone(self, probe: StandaloneProbe, deadline: float) -> bool:
+        """Ask until a node says whether the cluster is standalone. Return False if time runs out."""
+        while (is_standalone := await self.standalone.is_standalone(probe)) is None:
+            if not await retry.wait_if_time_left_for_retry(self._clock, self._policy.pause_max, deadline):
+                return False
+        return is_standalone
 
     def _describe_outage[A: ShimResponse](self, path: str, result: _AttemptResult[A]) -> str | None:
         """Describe an error response to a proposal if it comes from no node, although a node has responded before.
@@ -275,12 +301,17 @@ class Shim:
         return add_missing_request_fields(call, source)
 
     async def _send_attempt[A: ShimResponse](
-        self, send: Callable[[AmendedRequest, float], Awaitable[A]], amended: AmendedRequest, deadline: float
+        self,
+        send: Callable[[AmendedRequest, float], Awaitable[A]],
+        amended: AmendedRequest,
+        deadline: float,
+        *,
+        may_reach_whoosh: bool,
     ) -> _AttemptResult[A]:
         seconds = min(self._policy.attempt, max(0.01, deadline - self._clock.monotonic()))
         try:
             with translate_aiohttp_errors("SWOOSH"):
-                async with asyncio.timeout(seconds):
+                async with asyncio.timeout(WHOOSH_RESPONSE_SECONDS if may_reach_whoosh else seconds):
                     answer = await send(amended, seconds)
                     if answer.status < HTTPStatus.BAD_REQUEST:
                         return _AttemptResult(AttemptStatus.FINAL, answer)

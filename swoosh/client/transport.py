@@ -392,6 +392,24 @@ class HttpTransport:
             yield sessions
 
 
+def build_single_attempt_middleware() -> aiohttp.ClientMiddlewareType:
+    """Return a middleware for one request. Without it, aiohttp repeats a PUT or DELETE whose connection breaks."""
+    import aiohttp
+
+    errors: list[Exception] = []
+
+    async def send_once(request: aiohttp.ClientRequest, handler: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+        if errors:
+            raise errors[0]
+        try:
+            return await handler(request)
+        except aiohttp.ClientError as error:
+            errors.append(error)
+            raise
+
+    return send_once
+
+
 class ProxyUpstream:
     """Forwards a proxy's requests through one pooled session.
 
@@ -431,6 +449,7 @@ class ProxyUpstream:
                 allow_redirects=False,
                 ssl=context,
                 proxy=proxy,
+                middlewares=() if method in ("GET", "HEAD") else (build_single_attempt_middleware(),),
             )
         _raise_if_proxy_refused(url, answer, proxy)
         return answer

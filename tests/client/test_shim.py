@@ -22,6 +22,7 @@ from cluster.runtime.randomness import SeededEntropy
 from swoosh.client.additions import AmendedRequest, OriginalRequest
 from swoosh.client.retry import Policy
 from swoosh.client.shim import WINDOW_CACHE_SECONDS, OutcomeUnknown, Shim
+from swoosh.client.standalone import WHOOSH_MEMORY_SECONDS
 from swoosh.client.transport import HttpReply, RequestNotSent, ResponseLost
 from swoosh.hlc import HLC
 from tests.helpers.common.web import served
@@ -95,6 +96,10 @@ async def no_window() -> str:
     return ""
 
 
+async def standalone() -> int:
+    return 200
+
+
 def shim(clock: LeapClock | None = None, *, budget: float = 8.0, endpoints: tuple[str, ...] = ()) -> Shim:
     return Shim(endpoints, policy=Policy(budget=budget), clock=clock or LeapClock(), entropy=SeededEntropy(7))
 
@@ -111,7 +116,9 @@ async def test_the_answer_to_a_caller_is_always_correct(steps: list[str], events
     told: HttpReply | Exception
     try:
         told = (
-            await shim().carry(OriginalRequest(path, {}, json.dumps(PROPOSAL).encode()), model.send, no_window)
+            await shim().carry(
+                OriginalRequest(path, {}, json.dumps(PROPOSAL).encode()), model.send, no_window, standalone
+            )
         ).said
     except (RequestNotSent, ResponseLost, OutcomeUnknown) as error:
         told = error
@@ -134,7 +141,7 @@ async def test_the_answer_to_a_caller_is_always_correct(steps: list[str], events
 async def test_not_applied_is_not_returned_while_an_earlier_attempt_is_unknown() -> None:
     model = Model(["delay", *["no leader"] * 99], [])
     with pytest.raises(OutcomeUnknown, match="last: NO_LEADER"):
-        await shim().carry(OriginalRequest(CLAIM, {}, b"{}"), model.send, no_window)
+        await shim().carry(OriginalRequest(CLAIM, {}, b"{}"), model.send, no_window, standalone)
 
 
 async def test_a_load_balancers_404_is_an_outage_for_proposals_but_whooshs_404_is_passed_on() -> None:
@@ -148,10 +155,10 @@ async def test_a_load_balancers_404_is_an_outage_for_proposals_but_whooshs_404_i
     connected = shim()
     proposal = OriginalRequest("/transition", {}, json.dumps(PROPOSAL).encode())
     for _ in range(2):
-        assert (await connected.carry(proposal, send, no_window)).status == 200
+        assert (await connected.carry(proposal, send, no_window, standalone)).status == 200
     with pytest.raises(OutcomeUnknown, match="HTTP 404"):
-        await connected.carry(proposal, send, no_window)
-    assert (await connected.carry(OriginalRequest(CLAIM, {}, b"{}"), send, no_window)).status == 404
+        await connected.carry(proposal, send, no_window, standalone)
+    assert (await connected.carry(OriginalRequest(CLAIM, {}, b"{}"), send, no_window, standalone)).status == 404
 
 
 async def test_a_request_without_a_key_is_not_repeated_after_an_unknown_outcome() -> None:
@@ -159,10 +166,12 @@ async def test_a_request_without_a_key_is_not_repeated_after_an_unknown_outcome(
     model = Model(["lose request"], [])
     model.key = lambda amended: "order"  # type: ignore[method-assign]
     with pytest.raises(ResponseLost):
-        await shim().carry(order, model.send, no_window)
+        await shim().carry(order, model.send, no_window, standalone)
     assert model.attempts == [AmendedRequest({}, b"{}", {})]
     model.network.steps = ["not sent", "no leader", "answer"]
-    assert (await shim().carry(order, model.send, no_window)).status == 200, "but what certainly did nothing is"
+    assert (await shim().carry(order, model.send, no_window, standalone)).status == 200, (
+        "but what certainly did nothing is"
+    )
 
 
 # --- the middleware ---------------------------------------------------------------------------------------------------
@@ -176,6 +185,8 @@ class Server:
         self.window: str | None = "W-1"
         self.asked: list[tuple[str, Mapping[str, str], bytes]] = []
         self.looks = 0
+        self.probes = [200]
+        """The statuses of the next probes for a WHOOSH. The last one stays."""
         self.url = ""
 
     @property
@@ -187,6 +198,8 @@ class Server:
         return [headers.get("X-Swoosh-Window-Id") for _, headers, _ in self.asked]
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
+        if request.path.endswith("/health/standalone"):
+            return web.Response(status=self.probes.pop(0) if len(self.probes) > 1 else self.probes[0])
         if request.path.endswith("/windows"):
             self.looks += 1
             if request.headers.get("Authorization") == "Bearer stranger":
@@ -235,6 +248,43 @@ async def test_all_attempts_of_a_call_have_the_same_key(
     assert clock.naps[0] >= 3, "no sooner than a condition that all nodes share asks for"
     async with session.post(CLAIM, json={"agent_id": "ada"}):
         assert len(set(server.keys)) == 2, "another call is another operation"
+
+
+@pytest.mark.parametrize("doubt", [reply(500), reply(502), unavailable("OUTCOME_UNKNOWN", admitted=True)])
+@pytest.mark.parametrize("probes", [[404], [503, 503, 404], [503]])
+async def test_a_write_that_whoosh_may_have_applied_is_not_repeated(server, session, doubt, probes):
+    server.probes = list(probes)
+    server.answers = [reply(429), unavailable("OVERLOADED", admitted=False), doubt, accepted()]
+    async with session.post(CLAIM, json={}) as answer:
+        assert (answer.status, len(server.asked)) == (doubt.status, 3)
+
+
+async def test_a_write_is_repeated_once_a_node_says_that_there_is_no_whoosh(server, session):
+    server.probes = [503, 503, 200]
+    server.answers = [ConnectionError(), accepted()]
+    async with session.post(CLAIM, json={}) as answer:
+        assert (answer.status, len(server.asked)) == (200, 2)
+
+
+async def test_writes_are_repeated_again_a_while_after_whoosh_is_retired(server, session, clock):
+    server.probes = [404, 200]
+    for seconds, status in ((0, 502), (2, 502), (WHOOSH_MEMORY_SECONDS, 200)):
+        await clock.sleep(seconds)
+        server.answers = [reply(502), accepted()]
+        async with session.post(CLAIM, json={}) as answer:
+            assert answer.status == status
+
+
+async def test_whoosh_gets_longer_than_one_attempt_for_its_response() -> None:
+    async def send(amended: AmendedRequest, seconds: float) -> Heard:
+        await asyncio.sleep(3 * seconds)
+        return Heard(reply(201))
+
+    async def has_whoosh() -> int:
+        return 404
+
+    impatient = Shim([], policy=Policy(budget=0.01, attempt=0.01))
+    assert (await impatient.carry(OriginalRequest(CLAIM, {}, b"{}"), send, no_window, has_whoosh)).status == 201
 
 
 async def test_a_proposal_is_completed_in_its_body(server: Server, session: aiohttp.ClientSession) -> None:

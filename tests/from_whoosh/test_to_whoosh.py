@@ -5,13 +5,18 @@ import json
 import time
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, suppress
+from functools import partial
+from ipaddress import ip_network
 
 import pytest
-from aiohttp import ClientPayloadError, WSMsgType, web
+from aiohttp import ClientError, ClientPayloadError, WSMsgType, web
 
 from cluster.from_whoosh import to_whoosh
+from cluster.from_whoosh.duplicates import SentChanges
 from cluster.from_whoosh.event import MirroredEvent
-from cluster.http.whoosh import webhooks
+from cluster.from_whoosh.freshness import PROXY_LAGS_KEPT
+from cluster.http.whoosh import arrival, webhooks
+from cluster.network import outbound
 from cluster.network.outbound import CONNECTIONS_PER_SYSTEM
 from cluster.providers.issue_settings import IssueSettings
 from cluster.providers.whoosh_settings import WhooshSettings
@@ -22,7 +27,7 @@ from tests.from_whoosh.conftest import issue
 from tests.helpers.common.web import served
 from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.standins.issues import SECRET_KEYS, Issue, delivery
-from tests.helpers.standins.whoosh import whoosh
+from tests.helpers.standins.whoosh import hangs_up, says, whoosh
 from tests.http.conftest import Caller, Serve
 
 PROJECT = {"project_id": "atlas", "project_brief": "b", "core_roles": ["lead"]}
@@ -313,3 +318,103 @@ async def test_whoosh_is_told_of_work_on_an_issue_under_its_own_id(serve: Serve)
                 await ask.post(f"/api/v1/tasks/{added.body['task_id']}/{step}", {"agent_id": "ada", "result": "Done."})
         assert {name: task["result"] for name, task in theirs.tasks.items()} == {"atlas.7": "Done.", "atlas.8": "Done."}
         assert (await ask.get("/rollout")).body["untold"] == 0
+
+
+async def test_a_node_says_whether_it_is_in_front_of_a_whoosh(legacy: Legacy, serve: Serve) -> None:
+    node = replacing(legacy.url)
+    node.has_caught_up = False
+    assert (await (await serve(node)).get("/health/standalone")).status == 404
+    assert (await (await serve(UnreplicatedNode())).get("/health/standalone")).status == 200
+
+
+@pytest.mark.parametrize("method", ["POST", "PUT", "DELETE"])
+async def test_a_write_whose_connection_breaks_is_not_repeated(serve, method):
+    async with whoosh() as theirs:
+        theirs.faults = [hangs_up]
+        ask = await serve(replacing(theirs.url, council="legacy"))
+        async with ask.session.request(method, f"{ask.base}/api/v1/projects", json=PROJECT) as answer:
+            assert ((await answer.json())["code"], len(theirs.heard)) == ("OUTCOME_UNKNOWN", 1)
+
+
+async def test_a_change_is_not_repeated_after_a_503(serve):
+    async with whoosh() as theirs:
+        theirs.faults = [says(503, Retry_After="0.01")]
+        ask = await serve(replacing(theirs.url))
+        assert await created(ask) == "swoosh"
+        assert (len(theirs.heard), (await ask.get("/rollout")).body["untold"]) == (1, 1)
+
+
+@pytest.mark.parametrize("path", ["/api/v1/projects", "/api/v1/agents/register"])
+async def test_a_write_that_has_waited_in_its_socket_is_not_passed_on(legacy, serve, monkeypatch, path):
+    monkeypatch.setattr(arrival, "_read_socket_age_us", lambda _: 2_100_000)
+    ask = await serve(replacing(legacy.url, council="shadow"))
+    reply = await ask.post(path, PROJECT | {"agent_id": "ada"}, checked=False)
+    assert (reply.status, reply.body["admitted"], legacy.heard) == (503, False, [])
+    assert "has waited for over 2 s" in reply.text
+
+
+async def test_the_wait_is_checked_again_once_there_is_a_connection(legacy, serve, monkeypatch):
+    node = replacing(legacy.url, council="shadow")
+    ask = await serve(node)
+    create_socket = outbound._create_reset_on_close_socket
+    uptime_us = node.clock.uptime_us
+
+    def freeze_and_create_socket(info):
+        monkeypatch.setattr(node.clock, "uptime_us", lambda: uptime_us() + 3_000_000)
+        return create_socket(info)
+
+    monkeypatch.setattr(
+        node.plugins[0].to_whoosh._http._passing_on.connector, "_socket_factory", freeze_and_create_socket
+    )
+    reply = await ask.post("/api/v1/projects", PROJECT, checked=False)
+    assert (reply.status, reply.body["admitted"], legacy.heard) == (503, False, [])
+
+
+async def test_a_write_whose_caller_has_left_is_not_passed_on(legacy, serve):
+    node = replacing(legacy.url, council="shadow")
+    ask = await serve(node)
+    proxy = node.plugins[0].to_whoosh
+    proxy.recorder.record_if_webhook = lambda request, _: request.transport.close()
+    with pytest.raises(ClientError):
+        await ask.session.post(f"{ask.base}/api/v1/projects", json=PROJECT)
+    assert ((await ask.get("/rollout")).body["calls"]["failed"], legacy.heard) == (1, [])
+
+
+async def test_a_load_balancers_retry_after_a_timeout_is_not_passed_on_but_a_slow_clock_is_learnt(legacy, serve):
+    node = replacing(legacy.url, council="shadow")
+    node.config.trusted_proxies = (ip_network("127.0.0.0/8"),)
+    ask = await serve(node)
+
+    async def post(age_ms):
+        start = {"X-Request-Start": f"t={time.time_ns() // 1_000_000 - age_ms}"}
+        return (await ask.post("/api/v1/projects", PROJECT, checked=False, headers=start)).status
+
+    assert [await post(age_ms) for age_ms in (24_000, 0, 24_000, 0)] == [503, 201, 503, 201]
+    statuses = [await post(3_600_000) for _ in range(PROXY_LAGS_KEPT)]
+    assert (statuses[0], statuses[-1]) == (503, 201)
+
+
+async def test_a_duplicate_is_not_sent_on_and_is_counted_only_where_the_first_was_not_sent(serve):
+    async with whoosh() as theirs:
+        node = replacing(theirs.url)
+        ask = await serve(node)
+        await ask.post("/api/v1/projects", PROJECT)
+        node.grant_license("atlas")
+        added = await ask.post("/api/v1/tasks/ingest", {"project_id": "atlas", "issue": issue(7)})
+        path = f"/api/v1/tasks/{added.body['task_id']}"
+        claim = partial(ask.post, f"{path}/claim", {"agent_id": "ada"}, headers={"Idempotency-Key": "1"})
+        await claim()
+        await ask.post(f"{path}/complete", {"agent_id": "ada", "status": "released"})
+        assert (await claim()).body["duplicate"]
+        assert (theirs.tasks["atlas.7"]["status"], (await ask.get("/rollout")).body["untold"]) == ("open", 0)
+        node.plugins[0].to_whoosh._sent_changes = SentChanges()  # as on another node
+        assert (await claim()).body["duplicate"]
+        assert (theirs.tasks["atlas.7"]["status"], (await ask.get("/rollout")).body["untold"]) == ("open", 1)
+
+
+async def test_each_sign_of_life_is_sent_on_but_not_its_copy(legacy, serve):
+    ask = await serve(replacing(legacy.url))
+    await ask.post("/api/v1/agents/register", {"agent_id": "ada"})
+    for headers in ({}, {}, {"Idempotency-Key": "1"}, {"Idempotency-Key": "1"}):
+        await ask.post("/api/v1/agents/ada/status", {"status": "busy"}, headers=headers)
+    assert len(legacy.heard) == 4

@@ -13,7 +13,7 @@ from tests.helpers.common.caller_tls import Authority, certificate_of
 from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.http.conftest import Caller
 
-PROBES = ("/health/live", "/health/ready", "/leader", "/follower")
+PROBES = ("/health/live", "/health/ready", "/health/standalone", "/leader", "/follower")
 
 
 async def test_health_has_the_fields_of_the_brief_and_of_v1(node: UnreplicatedNode, ask: Caller) -> None:

@@ -45,9 +45,12 @@ class Node:
         self.asked: list[web.Request] = []
         self.bodies: list[bytes] = []
         self.url = ""
+        self.has_whoosh = False
         self.answer: Handler = says(200, **OK)
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
+        if request.path == "/health/standalone":
+            return web.Response(status=404 if self.has_whoosh else 200)
         if request.path == "/windows":
             return web.json_response({"window_id": "W-1"})
         self.asked.append(request)
@@ -104,6 +107,17 @@ def closed() -> str:
 
 
 # --- passing requests on ----------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("method", "answer"), [("POST", hangs_up), ("POST", says(503)), ("PUT", hangs_up), ("GET", says(503))]
+)
+async def test_a_request_that_may_have_reached_whoosh_is_sent_once(node, other, caller, method, answer):
+    for each in (node, other):
+        each.has_whoosh = True
+        each.answer = answer
+    async with caller.request(method, CLAIM) as response:
+        assert (response.status, len(node.asked + other.asked)) == (503, 1)
 
 
 async def test_an_answer_is_passed_on_unchanged(node: Node, caller: aiohttp.ClientSession) -> None:

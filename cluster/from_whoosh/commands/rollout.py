@@ -70,7 +70,8 @@ def status(connection: CommandConnection) -> None:
             click.echo(f"Bypass: everything goes to WHOOSH until {format_timestamp(rollout_status['bypass_until_ms'])}")
         if rollout_status["untold"]:
             click.echo(
-                f"WHOOSH did not accept {rollout_status['untold']} changes that were made here; see the nodes' logs"
+                f"WHOOSH may have missed {rollout_status['untold']} changes that were made here; "
+                "`swoosh whoosh hand-back` sends them"
             )
         if rollout_status.get("left_to_whoosh"):
             click.echo(

@@ -41,6 +41,7 @@ class _OrderedReport(NamedTuple):
 
     body: dict[str, Any]
     refusal: web.Response | None = None
+    is_copy: bool = False
 
 
 @requires(Permission.WHOOSH_ROLE, "agent")
@@ -93,7 +94,11 @@ async def _store_report_and_respond(
     is_duplicate = answer is None or bool(previous_fact and is_unchanged and _is_fact_fresh(node, previous_fact))
     seconds = node.config.whoosh.agent_seconds
     fields = {"success": True, "agent_id": call.agent_id, "expires_in_s": seconds, "duplicate": is_duplicate}
-    return responses.build_created_response(fields) if previous_fact is None else responses.build_ok_response(fields)
+    build_response = responses.build_created_response if previous_fact is None else responses.build_ok_response
+    response = build_response(fields)
+    if report.is_copy:
+        response[adapter.IS_LATE_KEY] = True
+    return response
 
 
 def _order_report(
@@ -112,12 +117,12 @@ def _order_report(
     )
     is_same = _drop_reports(wanted) == _drop_reports(stored)
     if (hashes and hashes[0] in reports.requests) or (is_same and not hashes):
-        return _OrderedReport(stored)
+        return _OrderedReport(stored, is_copy=bool(hashes))
     sent = arrival.estimate_send_time(request)
     refusal = adapter.find_late_refusal(AgentReport(reports.status_ms), sent)
     if refusal is not None:
         if is_same:
-            return _OrderedReport(stored)
+            return _OrderedReport(stored, is_copy=True)
         if not is_registration or adapter.find_late_refusal(AgentReport(reports.registered_ms), sent) is not None:
             return _OrderedReport(stored, refusal)
         wanted = {**wanted, "status": stored.get("status", "")}

@@ -135,6 +135,11 @@ def _read_own_step_ms(request: web.Request) -> int:
     return wal.decode_wal_record(data).timestamp // 1000 if data else 0
 
 
+def get_earliest_arrival_us(request: web.Request) -> int:
+    """Return the earliest uptime at which a request may have reached this machine. It needs `record_arrival`."""
+    return request[_ARRIVAL_KEY].earliest_us
+
+
 def _read_socket_age_us(request: web.Request) -> int | None:
     """Return how long ago the request's connection last received data, or None if that is unknown."""
     connection = request.get_extra_info("socket")

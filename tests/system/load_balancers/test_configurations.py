@@ -1,6 +1,8 @@
 """What every shipped configuration of a load balancer must do, with stand-ins for the nodes."""
 
 import asyncio
+import os
+import shutil
 import time
 from contextlib import AsyncExitStack, suppress
 
@@ -18,6 +20,8 @@ from tests.helpers.common.web import served
 from tests.helpers.needs import needs
 
 NOT_APPLIED = {"success": False, "code": "NO_LEADER", "admitted": False}
+SLOW_SECONDS = 14
+"""This is longer than any load balancer waits for a node without a WHOOSH."""
 
 
 class StandInNodes:
@@ -25,7 +29,9 @@ class StandInNodes:
 
     def __init__(self):
         self.is_ready = True
+        self.has_whoosh = False
         self.writes = 0
+        self.claims = 0
         self.read = asyncio.Event()
         self.running = [AsyncExitStack() for _ in range(3)]
 
@@ -43,6 +49,15 @@ class StandInNodes:
         match request.path:
             case "/health/ready" | "/leader":
                 return web.Response(status=200 if self.is_ready else 503)
+            case "/health/standalone":
+                return web.Response(status=404 if self.has_whoosh else 200 if self.is_ready else 503)
+            case "/api/v1/tasks/7/claim":  # the node that gets the first try dies
+                self.claims += 1
+                if self.claims == 1:
+                    request.transport.abort()
+            case "/api/v1/projects":
+                self.claims += 1
+                await asyncio.sleep(SLOW_SECONDS)
             case "/transition":  # the node that gets the first try dies, and the others have no leader
                 self.writes += 1
                 if self.writes == 1:
@@ -66,17 +81,26 @@ class StandInNodes:
 
 
 @pytest.fixture
-async def nodes():
+def has_whoosh():
+    return False
+
+
+@pytest.fixture
+async def nodes(has_whoosh):
     made = StandInNodes()
+    made.has_whoosh = has_whoosh
     yield made
     made.read.set()
     for stack in made.running:
         await stack.aclose()
 
 
-@pytest.fixture(params=[pytest.param(name, marks=needs(name)) for name in LOAD_BALANCERS])
-def name(request):
-    return request.param
+@pytest.fixture(params=[pytest.param(name, marks=needs(name)) for name in (*LOAD_BALANCERS, "haproxy3")])
+def name(request, tmp_path, monkeypatch):
+    if request.param == "haproxy3":
+        (tmp_path / "haproxy").symlink_to(shutil.which("haproxy3"))
+        monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    return request.param.removesuffix("3")
 
 
 @pytest.fixture
@@ -126,19 +150,54 @@ async def test_not_applied_is_said_only_of_a_first_try(nodes, http):
     assert nodes.writes == 2
 
 
-async def test_a_write_for_a_dead_node_reaches_another_with_its_body(nodes, http):
+@pytest.mark.parametrize("has_whoosh", [True])
+async def test_a_write_that_may_have_reached_whoosh_is_not_repeated(nodes, http):
+    for method in ("POST", "PUT"):
+        nodes.claims = 0
+        async with http.request(
+            method, "/api/v1/tasks/7/claim", data=b"{}", headers={"Idempotency-Key": "k"}
+        ) as answer:
+            assert (answer.status >= 502, nodes.claims) == (True, 1)
+
+
+@pytest.mark.parametrize("name", [pytest.param(each, marks=needs(each)) for each in ("haproxy", "nginx")])
+async def test_without_whoosh_a_write_on_its_routes_is_repeated(nodes, http):
+    async with asyncio.timeout(30):  # until the probes have found that out
+        while nodes.claims != 2:
+            nodes.claims = 0
+            async with http.post("/api/v1/tasks/7/claim", data=b"{}") as answer:
+                assert (answer.status == 200) == (nodes.claims == 2)
+            await asyncio.sleep(0.05)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("has_whoosh", [True, False])
+async def test_a_slow_response_is_awaited_only_from_whoosh(nodes, http, has_whoosh):
+    await asyncio.sleep(2)  # several rounds of probes
+    async with http.post("/api/v1/projects", data=b"{}") as answer:
+        assert (answer.status == 200) == has_whoosh
+    assert nodes.claims == 1 or not has_whoosh
+
+
+@pytest.mark.parametrize(
+    ("has_whoosh", "path"), [(False, "/state"), (False, "/api/v1/teams?a=%2F"), (True, "/api/v1/teams?a=%2F")]
+)
+async def test_a_write_for_a_dead_node_reaches_another_with_its_body(nodes, http, path):
     await nodes.running[0].aclose()
     for _ in range(6):
-        async with http.post("/state", data=bytes(20_000)) as answer:
-            assert (answer.status, (await answer.json())["bytes"]) == (200, 20_000)
+        async with http.post(URL(path, encoded=True), data=bytes(20_000)) as answer:
+            seen = await answer.json()
+            assert (answer.status, seen["bytes"], seen["path"]) == (200, 20_000, path)
 
 
+@pytest.mark.parametrize("has_whoosh", [True, False])
 async def test_a_node_can_say_what_is_wrong_while_none_is_ready(nodes, http):
     nodes.is_ready = False
     end = time.monotonic() + 2  # several rounds of probes
     while time.monotonic() < end:
-        async with http.post("/state", data=b"{}") as answer:
-            assert (await answer.json())["bytes"] == 2
+        for path in ("/state", "/api/v1/teams"):
+            async with http.post(path, data=b"{}") as answer:
+                assert (await answer.json())["bytes"] == 2
         await asyncio.sleep(0.1)
 
 
