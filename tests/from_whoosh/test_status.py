@@ -63,13 +63,13 @@ async def test_changes_and_calls_of_all_nodes_are_added_up(serve: Serve) -> None
     assert (body["calls"]["nodes"], body["calls"]["missing"]) == (["n1", "n2", "n3"], [])
     shown = await status(ask)
     assert shown.exit_code == 1 and "Halted: error rate, 19 by failed_percent" in shown.output
-    assert "WHOOSH did not accept 6 changes" in shown.output and "which alone knew the answer: 27" in shown.output
+    assert "WHOOSH may have missed 6 changes" in shown.output and "which alone knew the answer: 27" in shown.output
     assert "No answer" not in shown.output
 
 
 async def test_a_node_that_does_not_answer_is_named(serve: Serve) -> None:
     shown = await status(await served(serve, URL, n2=WhooshCallStats(start="b", untold=2)))
-    assert "WHOOSH did not accept 5 changes" in shown.output
+    assert "WHOOSH may have missed 5 changes" in shown.output
     assert "No answer from n3, so changes and calls there are not counted" in shown.output
 
 

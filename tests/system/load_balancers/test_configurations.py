@@ -16,6 +16,7 @@ from chaos.live.load_balancers import LOAD_BALANCERS, TRAEFIK_OPTIONS
 from chaos.live.outside import DEPLOY
 from cluster.chaos.programs import BackgroundProgram, find_free_port
 from cluster.http.connections import serve_app_on_port
+from swoosh.client.transport import build_single_attempt_middleware
 from tests.helpers.common.web import served
 from tests.helpers.needs import needs
 
@@ -150,23 +151,29 @@ async def test_not_applied_is_said_only_of_a_first_try(nodes, http):
     assert nodes.writes == 2
 
 
+async def claim_at_dying_node(nodes, http, method="POST"):
+    """Return whether the claim has succeeded, and how often the nodes have got it."""
+    nodes.claims = 0
+    options = {"data": b"{}", "headers": {"Idempotency-Key": "k"}, "middlewares": [build_single_attempt_middleware()]}
+    try:
+        async with http.request(method, "/api/v1/tasks/7/claim", **options) as answer:
+            return answer.ok, nodes.claims
+    except aiohttp.ServerDisconnectedError:  # HAProxy passes the end of a reused connection on
+        return False, nodes.claims
+
+
 @pytest.mark.parametrize("has_whoosh", [True])
 async def test_a_write_that_may_have_reached_whoosh_is_not_repeated(nodes, http):
     for method in ("POST", "PUT"):
-        nodes.claims = 0
-        async with http.request(
-            method, "/api/v1/tasks/7/claim", data=b"{}", headers={"Idempotency-Key": "k"}
-        ) as answer:
-            assert (answer.status >= 502, nodes.claims) == (True, 1)
+        assert await claim_at_dying_node(nodes, http, method) == (False, 1)
 
 
-@pytest.mark.parametrize("name", [pytest.param(each, marks=needs(each)) for each in ("haproxy", "nginx")])
+@pytest.mark.parametrize(
+    "name", [pytest.param(each, marks=needs(each)) for each in ("haproxy", "haproxy3", "nginx")], indirect=True
+)
 async def test_without_whoosh_a_write_on_its_routes_is_repeated(nodes, http):
-    async with asyncio.timeout(30):  # until the probes have found that out
-        while nodes.claims != 2:
-            nodes.claims = 0
-            async with http.post("/api/v1/tasks/7/claim", data=b"{}") as answer:
-                assert (answer.status == 200) == (nodes.claims == 2)
+    async with asyncio.timeout(30):
+        while await claim_at_dying_node(nodes, http) != (True, 2):  # until the probes have found that out
             await asyncio.sleep(0.05)
 
 
