@@ -71,12 +71,14 @@ class MigrationSystemData(NamedTuple):
     the registration data of its agents.
 
     ``listed`` counts the rows of each list that the system serves, and ``left`` names those that cannot be copied.
+    ``decides_claims`` is true if the system is known to answer the callers' requests about tasks.
     """
 
     projects: Mapping[str, MigrationProjectData]
     agents: Mapping[str, Mapping[str, Any]]
     listed: Mapping[RowKind, int]
     left: Sequence[LeftRow]
+    decides_claims: bool = False
 
     def select_tasks_to_copy(self, statuses: Mapping[str, str]) -> MigrationSystemData:
         """Translate the tasks' statuses by ``statuses``, and leave out the cancelled and the unknown ones.

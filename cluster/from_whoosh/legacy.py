@@ -307,6 +307,7 @@ class WhooshListedTask(NamedTuple):
     evidence: str = ""
     result: str = ""
     names_project: bool = False
+    was_reopened: bool = False
 
     @property
     def state(self) -> str:
@@ -355,6 +356,7 @@ def parse_task_row(row: Mapping[str, Any], project: str = "") -> WhooshListedTas
         if isinstance(result, dict | list)
         else lenient.get_first_text_field(row, "result"),
         names_project=bool(get_unmodified_id_field(row, "project_id", "council_id")),
+        was_reopened=bool(row.get("reason")),
     )
 
 

@@ -2,7 +2,7 @@
 
 Both systems speak WHOOSH's protocol. So each item that the target system lacks becomes a request to that system. Each
 round requests only the items that are still missing, so a repeated run creates no duplicates. Nothing is ever removed
-or replaced.
+or replaced, except a claim that has ended in the system that answers the agents.
 
 A task goes to the board of its project, with its issue, claim and result. If the operator asks for Design Briefs, open
 tasks become items of a Design Brief instead, and `swoosh worker run --brief-file` makes those items the project's first
@@ -43,6 +43,7 @@ COPY_ROUNDS_MAX = 5
 Agents, projects, roles, tasks and results need one round each, because each kind of item depends on the previous kind.
 """
 UNLISTED_RESULT = "accepted, but not listed afterwards; it may have been removed, or share its id with another"
+CHANGED_RESULT = "not done, since the task has changed meanwhile"
 UNKNOWN_AGENT = "unknown"
 """Is the agent name under which a task is completed at the target system if the source lists the task as completed
 without an agent. Without a completion, agents would do the task again.
@@ -64,7 +65,7 @@ class MigrationStep(NamedTuple):
 
     ``what`` names the item, and ``becomes`` says what it becomes there. ``request`` creates the item. If it is None, an
     operator has to add the item. ``adds`` is the task that the step adds, if any. If the item is a row of one of the
-    source's lists, ``kind`` names that list.
+    source's lists, ``kind`` names that list. ``follows`` is the source's task whose claim or result the step copies.
     """
 
     project: str
@@ -73,6 +74,7 @@ class MigrationStep(NamedTuple):
     request: HttpExchange | None = None
     adds: WhooshListedTask | None = None
     kind: RowKind | None = None
+    follows: WhooshListedTask | None = None
 
     @property
     def label(self) -> str:
@@ -107,35 +109,49 @@ def set_formation_deadlines(whoosh: MigrationSystemData, now_ms: int) -> Migrati
 
 
 async def copy_missing_items(
-    held: MigrationSystemData, target: DocumentReader, ask: RequestSender, results: StepResults, to: TaskDestination
+    held: MigrationSystemData,
+    target: DocumentReader,
+    ask: RequestSender,
+    results: StepResults,
+    to: TaskDestination,
+    source: DocumentReader | None = None,
 ) -> None:
     """Copy the missing items from the source system to the ``target`` system. ``held`` is the source system's data.
 
     Repeat that in rounds until no further item can be created. Record each step's result in ``results`` at once, so
     that the caller knows which steps were done if the copy fails.
+
+    With a ``source``, copy a claim or its end only if that still has the task as in ``held``. The nodes send newer
+    changes to WHOOSH meanwhile, which an outdated step would undo.
     """
     for _ in range(COPY_ROUNDS_MAX):
         due = list(plan_migration_steps(held, await read_data_for_migration(target, like=held), to))
-        new = [step for step in due if step.request is not None and results.get(step) not in ("done", UNLISTED_RESULT)]
+        settled = ("done", UNLISTED_RESULT, CHANGED_RESULT)
+        new = [step for step in due if step.request is not None and results.get(step) not in settled]
         for step in due:
             if step.kind and results.get(step) == "done":
                 results[step] = UNLISTED_RESULT
             results.setdefault(step, "for an operator" if step.request is None else "not done")
         for step in new:
-            await _execute_migration_step(step, ask, results)
+            await _execute_migration_step(step, ask, results, source)
         if not new:
             break
         changed = {step.project for step in new}
         held = held._replace(projects={name: each for name, each in held.projects.items() if name in changed})
 
 
-async def _execute_migration_step(step: MigrationStep, ask: RequestSender, results: StepResults) -> None:
+async def _execute_migration_step(
+    step: MigrationStep, ask: RequestSender, results: StepResults, source: DocumentReader | None
+) -> None:
     """Send the request of a migration ``step``, and record its result in ``results``.
 
     If the step adds a task, also send the task's claim and result at once, so that agents hardly ever see the task as
     open.
     """
     assert step.request is not None
+    if source is not None and step.follows is not None and await _has_task_changed(step.follows, source):
+        results[step] = CHANGED_RESULT
+        return
     answer = await ask(step.request)
     results[step] = (
         "done"
@@ -147,7 +163,14 @@ async def _execute_migration_step(step: MigrationStep, ask: RequestSender, resul
         return
     if step.adds is not None and results[step] == "done" and (added := _read_response_field(answer, "task_id")):
         for later in _plan_claim_and_result_steps(step.project, step.adds, step.adds._replace(id=added, status="open")):
-            await _execute_migration_step(later, ask, results)
+            await _execute_migration_step(later, ask, results, source)
+
+
+async def _has_task_changed(task: WhooshListedTask, source: DocumentReader) -> bool:
+    if task.state == "DONE":
+        return False
+    current = legacy.parse_task_row(await source(f"/api/v1/tasks/{quote(task.id, safe='')}") or {})
+    return (current.state, current.agent) != (task.state, task.agent)
 
 
 def _read_response_field(answer: HttpExchange, name: str) -> str:
@@ -172,6 +195,7 @@ class _ProjectInBothSystems(NamedTuple):
     known: str
     there: MigrationProjectData
     siblings: Sequence[MigrationProjectData]
+    decides_claims: bool
 
 
 def plan_migration_steps(
@@ -190,7 +214,7 @@ def plan_migration_steps(
             for each in (target.projects.values() if held.tasks else ())
             if each.tasks and each is not there and is_same_repository(each.repository, held.repository)
         ]
-        pair = _ProjectInBothSystems(name, held, ids.get(name, own), there, siblings)
+        pair = _ProjectInBothSystems(name, held, ids.get(name, own), there, siblings, source.decides_claims)
         if name not in ids and not held.is_for_repository:
             council = "with its council" if to is TaskDestination.WHOOSH else "whose council the cluster forms"
             yield MigrationStep(
@@ -249,7 +273,11 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
     ):
         what = f"issue {task.address}" if task.id == task.address else f"task {task.id}"
         if task.id in matches:
-            yield from _plan_claim_and_result_steps(pair.name, task, matches[task.id])
+            there = matches[task.id]
+            if pair.decides_claims and _has_claim_ended(task, there, to):
+                yield _plan_release_step(pair.name, task, there)
+                there = there._replace(status="open")
+            yield from _plan_claim_and_result_steps(pair.name, task, there)
         elif to is not TaskDestination.BRIEF or pair.held.is_for_repository:
             body = {**place, **_build_ingest_body(task, own, numbers)}
             yield MigrationStep(
@@ -305,6 +333,24 @@ def _build_ingest_body(task: WhooshListedTask, own: str, numbers: set[str]) -> d
     return {"issue": {**issue, "number": number}}
 
 
+def _has_claim_ended(task: WhooshListedTask, there: WhooshListedTask, to: TaskDestination) -> bool:
+    """Return whether the target's task ``there`` has a claim that the source's ``task`` no longer has.
+
+    A claim at WHOOSH that the cluster has never seen stays, since its agent works under the task's old id.
+    """
+    if there.state != "CLAIMED" or not there.agent:
+        return False
+    if task.state == "OPEN":
+        return task.was_reopened or to is not TaskDestination.WHOOSH
+    return task.agent != there.agent
+
+
+def _plan_release_step(project: str, task: WhooshListedTask, there: WhooshListedTask) -> MigrationStep:
+    path = f"/api/v1/tasks/{quote(there.id, safe='')}/complete"
+    request = _build_post_request(path, {"agent_id": there.agent, "status": "released"})
+    return MigrationStep(project, f"task {task.id}", f"given back by {there.agent}", request, follows=task)
+
+
 def _plan_claim_and_result_steps(
     project: str, task: WhooshListedTask, there: WhooshListedTask
 ) -> Iterator[MigrationStep]:
@@ -318,9 +364,8 @@ def _plan_claim_and_result_steps(
     what = f"task {task.id}"
     path = f"/api/v1/tasks/{quote(there.id, safe='')}"
     if there.state == "OPEN":
-        yield MigrationStep(
-            project, what, f"a claim of {agent}", _build_post_request(f"{path}/claim", {"agent_id": agent})
-        )
+        claim = _build_post_request(f"{path}/claim", {"agent_id": agent})
+        yield MigrationStep(project, what, f"a claim of {agent}", claim, follows=task)
     if task.state == "DONE":
         is_artifact = task.evidence not in ("", task.result, legacy.hash_result_text(task.result))
         result = {"agent_id": agent, "result": task.result, "artifacts": [task.evidence] if is_artifact else []}

@@ -17,9 +17,10 @@ from cluster.from_whoosh.simulated import EVENT_KIND_BY_PATH, SimulatedWhoosh, W
 from cluster.from_whoosh.simulated_records import WhooshDatabase, WhooshWriteRequest
 from cluster.http.members import MemberReportCollector
 from cluster.network.outbound import OutboundHttpTransport
-from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS
+from cluster.providers.whoosh_settings import DISABLED_WHOOSH_SETTINGS, WhooshSettings
 from cluster.runtime.clock import ManualClock
-from tests.helpers.node.unreplicated_node import CHART
+from cluster.security.bearer_tokens import BearerAccessConfig
+from tests.helpers.node.unreplicated_node import CHART, UnreplicatedNode
 from tests.http.conftest import Caller, Serve, serving
 
 ATLAS: dict[str, Any] = {
@@ -40,6 +41,18 @@ def issue(number: int) -> dict[str, Any]:
         "labels": [{"name": "bzzz-task"}, {"name": f"Area/Shelf {number % 7}"}],
         "priority": ("low", "high")[number % 2],
     }
+
+
+def replacing(url: str, roles: tuple[str, ...] = ("service", "agent", "developer"), **routes: str) -> UnreplicatedNode:
+    """A node that replaces the WHOOSH at ``url``, and is licensed."""
+    node = UnreplicatedNode(
+        whoosh=WhooshSettings(legacy_url=url, access=BearerAccessConfig(anonymous=frozenset(roles)))
+    )
+    node.outbound_rules = type(node.outbound_rules)(node.clock, [url.removeprefix("http://")])
+    node.outbound_rules.closed = lambda project: None
+    for part, route in routes.items():
+        node.does("@cluster", "FLAG_SET", {"name": f"route.{part}", "value": route}, by="admin")
+    return node
 
 
 class Pair:

@@ -19,11 +19,9 @@ from cluster.http.whoosh import arrival, webhooks
 from cluster.network import outbound
 from cluster.network.outbound import CONNECTIONS_PER_SYSTEM
 from cluster.providers.issue_settings import IssueSettings
-from cluster.providers.whoosh_settings import WhooshSettings
-from cluster.security.bearer_tokens import BearerAccessConfig
 from swoosh.machine import Position
 from swoosh.outcome import Code, build_not_admitted_response, build_unknown_outcome_response
-from tests.from_whoosh.conftest import issue
+from tests.from_whoosh.conftest import issue, replacing
 from tests.helpers.common.web import served
 from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.standins.issues import SECRET_KEYS, Issue, delivery
@@ -83,20 +81,6 @@ async def legacy() -> AsyncIterator[Legacy]:
     with suppress(RuntimeError):
         async with served(app) as made.url:
             yield made
-
-
-def replacing(url: str, **routes: str) -> UnreplicatedNode:
-    """A node that replaces the WHOOSH at ``url``, and is licensed."""
-    node = UnreplicatedNode(
-        whoosh=WhooshSettings(
-            legacy_url=url, access=BearerAccessConfig(anonymous=frozenset({"service", "agent", "developer"}))
-        )
-    )
-    node.outbound_rules = type(node.outbound_rules)(node.clock, [url.removeprefix("http://")])
-    node.outbound_rules.closed = lambda project: None
-    for part, route in routes.items():
-        node.does("@cluster", "FLAG_SET", {"name": f"route.{part}", "value": route}, by="admin")
-    return node
 
 
 async def copies(node: UnreplicatedNode) -> list[MirroredEvent]:

@@ -2,7 +2,7 @@
 
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -151,9 +151,8 @@ async def _copy_missing_data(
                 )
                 results = dict.fromkeys(due, "")
             else:
-                await move.copy_missing_items(
-                    source_data, target, send_to_cluster if to_cluster else send_to_whoosh, results, to
-                )
+                send = send_to_cluster if to_cluster else send_to_whoosh
+                await move.copy_missing_items(source_data, target, send, results, to, None if to_cluster else cluster)
         except BaseException as error:  # also if the user interrupts it
             if results:
                 _print_migration_results(connection, results)
@@ -178,6 +177,7 @@ async def _read_whoosh(whoosh: DocumentReader, cluster: DocumentReader) -> Migra
     data = await inventory.read_data_for_migration(whoosh)
     rollout = await cluster("/rollout") if data.listed.get(inventory.RowKind.TASKS) else None
     data = data.select_tasks_to_copy((rollout or {}).get("task_statuses", {}))
+    data = data._replace(decides_claims=_get_execution_mode(rollout) in ("legacy", "shadow"))
     of_councils = [each async for each in accounting.find_council_omissions(whoosh, data)]
     for problem, advice in (*of_councils, *accounting.find_task_omissions(data)):
         print_message(replace_unprintable(f"{problem}; {advice}"))
@@ -194,7 +194,13 @@ async def _read_cluster(cluster: DocumentReader) -> MigrationSystemData:
             f"Finished tasks that were removed after the retention period are not handed back: {removed:,}. "
             "Close those that WHOOSH still has as open, or its agents do them again."
         )
-    return data.select_tasks_to_copy({})
+    rollout = await cluster("/rollout") if data.listed.get(inventory.RowKind.TASKS) else None
+    return data.select_tasks_to_copy({})._replace(decides_claims=_get_execution_mode(rollout) == "swoosh")
+
+
+def _get_execution_mode(rollout: dict[str, Any] | None) -> str | None:
+    """Return the mode of the part `execution`, or None if the cluster is not in front of a WHOOSH."""
+    return rollout["routes"]["execution"] if rollout and rollout["replaces"] else None
 
 
 def _print_migration_results(connection: CommandConnection, results: StepResults) -> None:

@@ -1,0 +1,91 @@
+"""`swoosh whoosh hand-back` and the import bring over the end of a claim, from the system that answers the agents."""
+
+import asyncio
+
+import pytest
+from click.testing import CliRunner
+
+from cluster.cli import main
+from tests.from_whoosh.conftest import issue, replacing
+from tests.helpers.standins.whoosh import whoosh
+
+RELEASE = {"agent_id": "ada", "status": "released"}
+UNSEEN = {"X-Swoosh-Answered-By": "swoosh"}
+
+
+class Systems:
+    """Both systems have the task of issue 7."""
+
+    def __init__(self, theirs, node, ask):
+        self.theirs = theirs
+        self.node = node
+        self.ask = ask
+
+    async def post(self, step, body, headers=None):
+        reply = await self.ask.post(f"/api/v1/tasks/atlas.issue-7/{step}", body, headers=headers, checked=False)
+        assert reply.status == 200, reply.text
+
+    async def run(self, command):
+        arguments = ["whoosh", command, self.theirs.url, "--endpoint", self.ask.base]
+        done = await asyncio.to_thread(CliRunner().invoke, main, arguments)
+        assert done.exit_code == 0, done.output
+        return done.output
+
+    @property
+    def at_whoosh(self):
+        return self.theirs.tasks["atlas.7"]["status"], self.theirs.tasks["atlas.7"]["claimed_by"]
+
+    def let_whoosh_answer(self):
+        self.node.does("@cluster", "FLAG_SET", {"name": "route.execution", "value": "shadow"}, by="admin")
+
+
+@pytest.fixture
+async def systems(serve):
+    async with whoosh() as theirs:
+        node = replacing(theirs.url, roles=("admin",))
+        ask = await serve(node)
+        await ask.post("/api/v1/projects", {"project_id": "atlas", "project_brief": "b", "core_roles": ["lead"]})
+        node.grant_license("atlas")
+        await ask.post("/api/v1/tasks/ingest", {"project_id": "atlas", "issue": issue(7)})
+        yield Systems(theirs, node, ask)
+
+
+@pytest.mark.parametrize(
+    ("steps", "wanted"),
+    [((), ("open", None)), (("claim",), ("claimed", "bob")), (("claim", "complete"), ("completed", "bob"))],
+)
+async def test_a_release_that_whoosh_has_missed_is_handed_back(systems, steps, wanted):
+    await systems.post("claim", {"agent_id": "ada"})
+    await systems.post("complete", RELEASE, UNSEEN)
+    for step in steps:
+        await systems.post(step, {"agent_id": "bob", "result": "Done."})
+    assert systems.at_whoosh == ("claimed", "ada")
+    assert "given back by ada" in await systems.run("hand-back")
+    assert systems.at_whoosh == wanted
+
+
+async def test_a_claim_under_the_old_id_stays(systems):
+    await systems.ask.post("/api/v1/tasks/atlas.7/claim", {"agent_id": "ada"}, checked=False)
+    await systems.run("hand-back")
+    assert systems.at_whoosh == ("claimed", "ada")
+
+
+async def test_while_whoosh_answers_its_claims_stay_and_their_ends_are_imported(systems):
+    await systems.post("claim", {"agent_id": "ada"})
+    systems.let_whoosh_answer()
+    await systems.post("complete", RELEASE)
+    await systems.post("claim", {"agent_id": "bob"})
+    await systems.run("hand-back")
+    assert systems.at_whoosh == ("claimed", "bob")
+    await systems.run("import")
+    assert (await systems.ask.get("/api/v1/tasks/atlas.issue-7", headers=UNSEEN)).body["claimed_by"] == "bob"
+
+
+async def test_a_claim_that_ends_during_the_hand_back_is_not_sent(systems):
+    async def release(_):
+        await systems.post("complete", RELEASE, UNSEEN)
+
+    await systems.post("claim", {"agent_id": "ada"}, UNSEEN)
+    systems.theirs.faults = [release]
+    assert "has changed meanwhile" in await systems.run("hand-back")
+    assert systems.at_whoosh == ("open", None)
