@@ -848,6 +848,29 @@ paths:
         "500": {$ref: "#/components/responses/Refused"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /reports/{seq}:
+    get:
+      tags: [reads]
+      operationId: report
+      summary: The whole result or reason that came with a step
+      description: "The state has at most 4,096 characters of a text, and refers to the rest in a field such as `ResultReport`. A report stays as long as its record does, or the state refers to it."
+      parameters:
+        - {name: seq, in: path, required: true, schema: {type: integer, minimum: 1}, description: "The `Seq` of a reference in the state, or the `seq` of a WAL record that has a `report_hash`"}
+        - {$ref: "#/components/parameters/project"}
+        - {$ref: "#/components/parameters/consistency"}
+        - {$ref: "#/components/parameters/maxStaleness"}
+        - {$ref: "#/components/parameters/minIndex"}
+      responses:
+        "200":
+          description: "The report, byte for byte as it was hashed"
+          content: {application/json: {schema: {type: object, required: [text, artifacts, details]}}}
+        "400": {$ref: "#/components/responses/Refused"}
+        "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
+        "404": {$ref: "#/components/responses/Refused"}
+        "500": {$ref: "#/components/responses/Refused"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /rejections:
     get:
       tags: [reads]
@@ -1265,7 +1288,7 @@ paths:
     get:
       tags: [whoosh]
       operationId: whooshArtifacts
-      summary: References to the results of a council
+      summary: References to the results of a council, and its members' submissions
       security: [{}, {whooshToken: []}]
       parameters: *whooshOne
       responses:
@@ -1293,6 +1316,19 @@ paths:
                         task: {type: string}
                         cycle: {type: integer}
                         plan_hash: {$ref: "#/components/schemas/Hash"}
+                      additionalProperties: false
+                  submissions:
+                    description: "The members' submissions as they were sent: the latest 64 that are delivered, and then those that wait"
+                    type: array
+                    items:
+                      type: object
+                      required: [agent_id, status, result, artifacts, details]
+                      properties:
+                        agent_id: {type: string}
+                        status: {enum: [submitted, accepted]}
+                        result: {type: [string, "null"]}
+                        artifacts: {type: array}
+                        details: {$ref: "#/components/schemas/WhooshDetails"}
                       additionalProperties: false
                   erased: {$ref: "#/components/schemas/WhooshErasure"}
                   state_hash: {$ref: "#/components/schemas/Hash"}
@@ -1367,7 +1403,7 @@ paths:
       tags: [whoosh]
       operationId: whooshCompleteTask
       summary: Complete a task, report a failure, or give the task back
-      description: "Proposes TASK_DONE, or TASK_RETURNED if `status` is `failed` or `released`; for a task of a council's plan, EXECUTION_TASK_COMPLETED or EXECUTION_TASK_RELEASED. An `error` without a `status` is a failure, and an unknown `status` gets 400. A `result` that has more than 4,096 characters or a likely secret is kept as a hash, and `warnings` says so. The task keeps the address of the first artifact as its evidence, or the hash of the result if there is no artifact."
+      description: "Proposes TASK_DONE, or TASK_RETURNED if `status` is `failed` or `released`; for a task of a council's plan, EXECUTION_TASK_COMPLETED or EXECUTION_TASK_RELEASED. An `error` without a `status` is a failure, and an unknown `status` gets 400. The texts and up to 100 artifacts are kept whole, if they have at most 448 KiB together; more is refused, and the claim stays. A likely secret is redacted, and `warnings` says so. The task's evidence is the address of the first artifact, or the hash of the result if there is no artifact."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody
@@ -2147,6 +2183,12 @@ components:
         project_name: {type: string}
         repository: {type: string}
         project_brief: {type: string}
+        requested:
+          description: "The brief and the repository of the latest request for a council. Left out if they are the project's"
+          type: object
+          required: [project_brief, repository]
+          properties: {project_brief: {type: string}, repository: {type: string}}
+          additionalProperties: false
         status: {enum: [planned, forming, formed, active, closed]}
         phase: {enum: [PLAN_ROLES, ELECT, TOOLING_SYNC, READY]}
         election: {type: integer}
@@ -2182,8 +2224,22 @@ components:
         created_at: {type: [string, "null"], description: When its issue arrived}
         claimed_by: {type: [string, "null"]}
         evidence: {type: [string, "null"]}
-        result: {type: [string, "null"], description: "The result of a completed task, or its hash"}
+        result: {type: [string, "null"], description: "The result of a completed task. It is a hash if a statechart before 13 could not keep the text"}
         reason: {type: [string, "null"], description: Why it was last opened again}
+        artifacts: {type: array, description: "The artifacts that came with the result or the reason, as they were sent"}
+        details: {$ref: "#/components/schemas/WhooshDetails"}
+        reviews:
+          description: The verdicts on the latest result
+          type: array
+          items:
+            type: object
+            required: [agent_id, verdict, reason, details]
+            properties:
+              agent_id: {type: string}
+              verdict: {enum: [approve, reject]}
+              reason: {type: [string, "null"]}
+              details: {$ref: "#/components/schemas/WhooshDetails"}
+            additionalProperties: false
         cycle: {type: integer, description: "For a council's task, the number of its cycle"}
         delivered: {type: boolean, description: "For a council's task whose plan has ended. It is false if an operator dropped the plan"}
         removed: {const: true, description: "The task was removed after the retention period. Left out otherwise"}
@@ -2191,6 +2247,11 @@ components:
         finished_at: {type: string, description: "When the removed task, or the plan of a council's task, had ended"}
         ucxl_address: {type: string}
       additionalProperties: false
+
+    WhooshDetails:
+      description: "The further fields that came with a result or a reason, such as a `summary` beside a `result`. A value that was no text is encoded as JSON"
+      type: object
+      additionalProperties: {type: string}
 
     WhooshTeam:
       type: object
@@ -3615,6 +3676,23 @@ components:
         "transition": {"type": "string", "enum": ["INGESTION_INDEX_ROLLED_BACK", "ROLLBACK_INDEX"]}
         "inputs": {"$ref": "#/components/schemas/IngestionIndexRolledBackInputs"}
 
+    JsonArtifactInput:
+      description: "Holds an artifact that is not a text, such as an object with a name and an address."
+      type: "object"
+      required: ["json"]
+      properties:
+        "json": {"type": "string", "description": "The artifact, encoded as JSON. So it may have floats, unlike the proposal around it."}
+      additionalProperties: false
+
+    StepReportInput:
+      description: "Holds the whole of a result or a reason, whose beginning is in another input."
+      type: "object"
+      properties:
+        "text": {"type": "string", "description": "The result or the reason, as free text."}
+        "artifacts": {"type": "array", "items": {"anyOf": [{"type": "string"}, {"$ref": "#/components/schemas/JsonArtifactInput"}]}, "maxItems": 100, "description": "The result's artifacts, usually as addresses."}
+        "details": {"type": "object", "additionalProperties": {"type": "string"}, "description": "Further texts, by names of your choice."}
+      additionalProperties: false
+
     CouncilProfilesLoadedInputs:
       description: "Lists the roles to fill and the principals who may vote. It also says how many votes it takes, and whether the cluster asks agents to claim the roles."
       type: "object"
@@ -3624,6 +3702,7 @@ components:
         "electorate": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 200}, "minItems": 1, "maxItems": 64, "description": "The distinct principals who may vote: keys of `Identities.Entries` in `@cluster` with the role `elector` in this project. Name at least 3, unless the cluster has only one node."}
         "threshold": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of votes that you require: more than half of `electorate`, and at most all of it."}
         "formation": {"anyOf": [{"$ref": "#/components/schemas/CouncilFormationWithDescriptionsInput"}, {"type": "null"}], "description": "Send this to have the cluster ask agents to claim the roles, and its nodes vote. With null, it does neither."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"roles": ["architect", "developer"], "electorate": ["hmmm:pubkey:ed25519:d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a", "hmmm:pubkey:ed25519:3d4017c3e843895a92b70aa74d1b7ebc9c982ccf2ec4968cc0cd55f12af4660c", "hmmm:pubkey:ed25519:fc51cd8e6218a1a38da47ed00230f0580816ed13ba3303ac5deb911548908025"], "threshold": 2}]
 
@@ -4072,6 +4151,7 @@ components:
         "task": {"type": "string", "description": "The id of the task that you claimed: a key of `Execution.Tasks`."}
         "evidence": {"type": "string", "minLength": 1, "maxLength": 512, "description": "An address of your choice at which reviewers find the result, such as a `ucxl://` address."}
         "result": {"type": "string", "maxLength": 4096, "description": "The result, as free text. Empty means none."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"task": "parser", "evidence": "ucxl://ada:developer@atlas:parser/*^/result.md", "result": "The parser reads points and polygons."}]
 
@@ -4091,6 +4171,7 @@ components:
         "task": {"type": "string", "description": "The id of the task that you claimed: a key of `Execution.Tasks`."}
         "evidence": {"type": "string", "minLength": 1, "maxLength": 512, "description": "An address of your choice at which reviewers find the result, such as a `ucxl://` address."}
         "result": {"type": "string", "maxLength": 4096, "description": "The result, as free text. Empty means none."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"task": "parser", "evidence": "ucxl://ada:developer@atlas:parser/*^/result.md", "result": "The parser reads points and polygons."}]
 
@@ -4108,6 +4189,7 @@ components:
       required: ["task"]
       properties:
         "task": {"type": "string", "description": "The id of a task of the council's plan: a key of `Execution.Tasks`."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"task": "parser"}]
 
@@ -4142,6 +4224,7 @@ components:
         "verdict": {"type": "string", "description": "Your verdict on all the named tasks: `approve` or `reject`."}
         "tasks": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 10000, "description": "Distinct keys of `Execution.Tasks`, none of them your own task. Only `DONE` tasks can be approved."}
         "reason": {"type": "string", "maxLength": 4096, "description": "The reason for your verdict, as free text. A rejection requires one."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"verdict": "approve", "tasks": ["parser"]}]
 
@@ -4189,7 +4272,8 @@ components:
       required: ["plan_hash", "artifacts"]
       properties:
         "plan_hash": {"type": "string", "description": "The hash of the locked plan. Copy it from `Execution.Plan.PlanHash`."}
-        "artifacts": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 64, "description": "Distinct hashes that you compute of the artifacts, in any way: `sha256-` and 64 lower-case hex digits. At least one must be new for this plan and window."}
+        "artifacts": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 100, "description": "Distinct hashes that you compute of the artifacts, in any way: `sha256-` and 64 lower-case hex digits. At least one must be new for this plan and window."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"plan_hash": "sha256-c63e902be80b6d24b2d04e86a41f2e6d09d8b75a5a47f1c971c5a9f33f9a1c7e", "artifacts": ["sha256-09d8b75ac63e902b5a47f1c9e80b6d2471c5a9f3b2d04e863f9a1c7ea41f2e6d"]}]
 
@@ -4206,9 +4290,10 @@ components:
       type: "object"
       required: ["artifacts", "evidence"]
       properties:
-        "artifacts": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 64, "description": "Distinct hashes that you compute of the artifacts, in any way: `sha256-` and 64 lower-case hex digits."}
+        "artifacts": {"type": "array", "items": {"type": "string"}, "minItems": 1, "maxItems": 100, "description": "Distinct hashes that you compute of the artifacts, in any way: `sha256-` and 64 lower-case hex digits."}
         "evidence": {"type": "string", "minLength": 1, "maxLength": 512, "description": "An address of your choice at which reviewers find the result, such as a `ucxl://` address."}
         "result": {"type": "string", "maxLength": 4096, "description": "The result, as free text for reviewers. Empty means none."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"artifacts": ["sha256-09d8b75ac63e902b5a47f1c9e80b6d2471c5a9f3b2d04e863f9a1c7ea41f2e6d"], "evidence": "ucxl://ada:developer@atlas:parser/*^/result.md", "result": "The parser reads points and polygons."}]
 
@@ -4719,6 +4804,7 @@ components:
         "unpushed": {"anyOf": [{"$ref": "#/components/schemas/UnpushedSubmissionInput"}, {"type": "null"}], "description": "Why only your machine has the commit, or null if no push is pending. It requires `commit`, and for the cause `withheld` also `holds`."}
         "subject": {"type": "string", "maxLength": 200, "description": "The agent's subject for the whole change, as one line of free text. Empty means none."}
         "replies": {"type": "array", "items": {"$ref": "#/components/schemas/RemarkReplyInput"}, "maxItems": 128, "description": "The agent's replies to remarks at the task's pull request, with at most one item for each `to`."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "branch": "parser", "note": "The parser reads points and polygons.", "attempt": {"number": 1, "base": "4b7e0d9571c5a9f3a41f2e6d3f9a1c7ec63e902b"}}]
 
@@ -4740,6 +4826,7 @@ components:
         "branch": {"type": "string", "maxLength": 200, "description": "The name of the branch on which you have put the commit. Empty means none."}
         "evidence": {"type": "string", "maxLength": 512, "description": "The address of a result outside the repository, in a form of your choice. Required if `commit` is empty."}
         "note": {"type": "string", "maxLength": 4096, "description": "The agent's summary of the work, as free text."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"task": "parser", "evidence": "ucxl://ada:developer@atlas:parser/*^/result.md", "note": "The parser reads points and polygons."}]
 
@@ -4765,6 +4852,7 @@ components:
         "until_merges": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "For `blocked`, the total number of finished tasks on the board at which to try again, such as `attempt.merges` plus 1. 0 waits for none."}
         "until_ms": {"type": "integer", "minimum": 0, "maximum": 9007199254740991, "description": "For `unavailable`, when the agent expects to work again, in milliseconds since 1970. 0 means unknown."}
         "attempt": {"anyOf": [{"$ref": "#/components/schemas/AttemptReportInput"}, {"type": "null"}], "description": "Your report about the attempt that ends here, or null for none. Only the claim's owner may send one."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"task": "parser", "outcome": "question", "reason": "Should the parser accept 3D coordinates?", "attempt": {"number": 1, "wrote": false}}]
 
@@ -4843,6 +4931,7 @@ components:
         "signature": {"type": "string", "description": "For an approval, your Ed25519 signature of the `task-verdict` statement, as 128 lower-case hex digits, or empty. Nodes do not verify it; it goes into the merge's receipt (docs/reference/receipt-format.md#the-receipt-of-a-merge)."}
         "tasks": {"type": "array", "items": {"$ref": "#/components/schemas/TaskDraftInput"}, "maxItems": 50, "description": "Only for an operator's approval of a goal's plan: the tasks to add instead of `Tasks.Entries[task].Goal.Proposal`. If it is empty, the proposed tasks are added, but their acceptance commands are not run."}
         "comments": {"type": "array", "items": {"$ref": "#/components/schemas/LineCommentInput"}, "maxItems": 50, "description": "Your comments on lines or files, for the next attempt. Only a rejection may have any."}
+        "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
       additionalProperties: false
       examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "verdict": "approve", "reason": "The tests cover both shapes."}]
 
@@ -6806,6 +6895,14 @@ components:
         "WorkMs": {"type": "integer", "description": "After how many milliseconds the phase WORK may end although tasks are left."}
         "ReviewMs": {"type": "integer", "description": "After how many milliseconds REVIEW and REVERB may each end although tasks are left."}
 
+    ReportReferenceState:
+      description: "Identifies a report: the whole text and the artifacts that came with a step. Since statechart 13."
+      type: "object"
+      required: ["Seq", "Hash"]
+      properties:
+        "Seq": {"type": "integer", "description": "The sequence number of the step's record. `GET /reports/{seq}` returns the report."}
+        "Hash": {"type": "string", "description": "`sha256-` and `H(\"step-report\", report)` (docs/reference/hashes.md)."}
+
     RolesRequestState:
       description: "Says which request has set a council's roles."
       type: "object"
@@ -6813,6 +6910,7 @@ components:
       properties:
         "Election": {"type": "integer", "description": "The number of the election that the request has begun."}
         "AppliedMs": {"type": "integer", "description": "When it was applied, in ms since 1970."}
+        "Report": {"$ref": "#/components/schemas/ReportReferenceState", "description": "The report with the request's brief and repository, if those were not the project's."}
 
     CouncilState:
       description: "Holds the roles, claims and members of a project's council."
@@ -6922,6 +7020,7 @@ components:
         "Signature": {"type": "string", "description": "The reviewer's signature as 128 hex digits, if the approval of a board's task had one. Nodes do not verify it (docs/reference/receipt-format.md#the-receipt-of-a-merge)."}
         "ByOperator": {"type": "boolean", "description": "True if an operator has judged a council's task, since statechart 7. Otherwise missing, also for an operator's verdict on a board without a council."}
         "Role": {"type": "string", "description": "The reviewer's role in a council on the board, since statechart 7. Missing for any other reviewer."}
+        "Report": {"$ref": "#/components/schemas/ReportReferenceState", "description": "The report with the whole reason, if the verdict came with one."}
 
     TaskState:
       description: "Holds one task of a council's plan."
@@ -6942,6 +7041,8 @@ components:
         "SinceMs": {"type": "integer", "description": "When the task entered its state or got its result, in ms since 1970. Since statechart 12."}
         "ClaimedMs": {"type": "integer", "description": "When the task was last claimed, in ms since 1970. Since statechart 12."}
         "RejectedResults": {"type": "array", "items": {"type": "string"}, "description": "Hashes of the latest 16 rejected results that callers of WHOOSH's routes have sent. Since statechart 12."}
+        "ResultReport": {"$ref": "#/components/schemas/ReportReferenceState", "description": "The report with the whole of `Result` and all artifacts, if the result came with one."}
+        "ReasonReport": {"$ref": "#/components/schemas/ReportReferenceState", "description": "The report of the release or the rejection that has last reopened the task, if that came with one."}
 
     SlurpSubmissionState:
       description: "Records the artifacts that were submitted to SLURP in one window."
@@ -6952,6 +7053,7 @@ components:
         "WindowID": {"type": "string", "description": "The value of `Execution.ActiveWindowID` at the submission."}
         "Artifacts": {"type": "array", "items": {"type": "string"}, "description": "The hashes of the artifacts, each `sha256-` and 64 hex digits. CYCLE_SUBMITTED gives one, for its list of work."}
         "Submitter": {"type": "string", "description": "The principal that has submitted them. For a forwarded result it is the member, and not the leader."}
+        "Report": {"$ref": "#/components/schemas/ReportReferenceState", "description": "The report with the text and the artifacts' addresses, if the submission came with one."}
 
     MemberSubmissionState:
       description: "Holds a member's result until it is submitted in REVERB, from statechart 8 on."
@@ -6964,6 +7066,7 @@ components:
         "Result": {"type": "string", "description": "The text of the result, or empty."}
         "Task": {"type": "string", "description": "The id of the task in `Execution.Tasks` as which it is reviewed. It may change when the result joins a plan."}
         "Releases": {"type": "integer", "description": "That task's `Releases` when the result joined the plan, and missing until then. If the task's count is higher now, the result was rejected."}
+        "Report": {"$ref": "#/components/schemas/ReportReferenceState", "description": "The report with the whole text and the artifacts' addresses, if the result came with one."}
 
     ExecutionState:
       description: "Holds the council's plan, tasks and verdicts."
@@ -7510,6 +7613,8 @@ components:
         "Returned": {"$ref": "#/components/schemas/ReturnedSubmissionState", "description": "The accepted submission that TASK_CHANGES_REQUESTED has sent back, until the next TASK_DONE."}
         "Resubmitted": {"type": "boolean", "description": "True if the latest TASK_DONE has named the commit in `Returned` again, and otherwise missing. That commit has kept its verdicts and checks."}
         "RejectedResults": {"type": "array", "items": {"type": "string"}, "description": "Hashes of the latest 16 rejected results that callers of WHOOSH's routes have sent."}
+        "ResultReport": {"$ref": "#/components/schemas/ReportReferenceState", "description": "The report with the whole of `Note` and all artifacts, if the submission came with one."}
+        "ReasonReport": {"$ref": "#/components/schemas/ReportReferenceState", "description": "The report with the whole of the last of `Reasons`, if that came with one."}
 
     RunningCheckState:
       description: "Describes the check that a merger has started most recently. The record is removed when any check ends."

@@ -25,6 +25,7 @@ from swoosh.state import (
     Identity,
     ProjectOutline,
     ProjectRegions,
+    ReportReference,
     build_uncreated_project_state,
 )
 
@@ -71,7 +72,8 @@ class Context(NamedTuple, Generic[InputsT_co]):
     ``inputs`` is the Struct that the chart names for the transition, already converted. ``log_index`` is the log index
     at which the proposal is evaluated. ``stamp_us`` is the leader's time stamp on the entry, which is the only time
     that guards may use. ``voters`` are the principals whose vote signatures were verified before the proposal entered
-    the log. ``before`` is the project before the transition, including the ends of its hash chains.
+    the log. ``before`` is the project before the transition, including the ends of its hash chains. ``report`` refers
+    to the proposal's report, which none has before statechart 13.
 
     A rule declares the inputs that it reads, as in ``Context[Reason]``, and ``Context[object]`` if it reads none. If
     statecharts give it several types, it declares their union or a protocol. A plain ``Context`` is not checked.
@@ -94,6 +96,7 @@ class Context(NamedTuple, Generic[InputsT_co]):
     trusting: bool
     chart_version: int = 1
     before: ProjectOutline = build_uncreated_project_state("")
+    report: ReportReference | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def now_ms(self) -> int:

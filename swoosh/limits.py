@@ -13,6 +13,7 @@ MEMBERS_MAX = 1_000  # fields and list items in a proposal
 # Size of requests.
 HEADER_BYTES_MAX = 32 * 1024  # one header of a request, such as the cookies of a single sign-on
 BODY_BYTES_MAX = 256 * 1024  # the body of a request
+WHOOSH_BODY_BYTES_MAX = 1024 * 1024  # the body on a route of WHOOSH; 65,536 characters fit even as JSON's escapes
 BATCH_BODY_BYTES_MAX = 4 * 1024 * 1024  # the body of a request with several proposals
 
 # Entries of the replicated log.
@@ -31,6 +32,8 @@ NAME_CHARS_MAX = 128
 TEXT_CHARS_MAX = 4_096  # a short text, such as a task's title or a reason
 BRIEF_CHARS_MAX = 65_536  # a design brief, or a task's text
 ADDRESS_CHARS_MAX = 512
+REPORT_BYTES_MAX = 448 * 1024  # a result or a reason with its artifacts, as UTF-8 JSON; it fits into one log entry
+ARTIFACTS_MAX = 100  # artifacts of one result
 EVIDENCE_MAX = 64  # addresses in a proposal's evidence
 COUNT_MAX = 2**31 - 1  # counts of beats, units or elections; small enough to add to a time or a beat index
 DURATION_MS_MAX = 366 * 24 * 3600 * 1000  # 366 days

@@ -72,6 +72,7 @@ def add_submission_to_plan(execution: Execution, council: Council, submission: M
         last_owner=UNSET,
         evidence=submission.evidence,
         result=submission.result or UNSET,
+        result_report=submission.report,
         verdicts={},
     )
     planned = replace(submission, task=name, releases=task.releases)

@@ -29,6 +29,7 @@ Clients send the first name (Brief §13).
 """
 RESERVED_KEYS = STEWARD_KEY, BREACH_KEY, LEGACY_KEY = ("steward:", "breach:", "legacy:")
 """Lists the prefixes of idempotency keys that are reserved for the nodes' own proposals."""
+_SMALL_PROPOSAL_BYTES_MAX = 16 * 1024
 _IDEM_KEY_CHARS = frozenset("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._:@/-")
 _PROJECT_ID_FIRST_CHARS = frozenset("abcdefghijklmnopqrstuvwxyz0123456789")
 _PROJECT_ID_CHARS = _PROJECT_ID_FIRST_CHARS | frozenset("._-")
@@ -119,16 +120,25 @@ def normalize_proposal(proposal: TransitionProposal, *, trusting: bool = False) 
     )
 
 
-@lru_cache(maxsize=512)
 def parse_proposal(sent: bytes, trusting: bool) -> NormalizedProposal:
     """Decode and normalize a proposal.
 
-    The result is cached, because a node reads each proposal several times: to admit, evaluate and apply it.
+    The result is cached, because a node reads each proposal several times: to admit, evaluate and apply it. Few
+    large proposals are cached, so that they cannot fill the memory.
 
     Raises:
         Malformed: the proposal cannot be decoded or normalized.
     """
+    parse = _parse_small_proposal if len(sent) <= _SMALL_PROPOSAL_BYTES_MAX else _parse_large_proposal
+    return parse(sent, trusting)
+
+
+def _decode_and_normalize(sent: bytes, trusting: bool) -> NormalizedProposal:
     return normalize_proposal(decode_proposal(sent), trusting=trusting)
+
+
+_parse_small_proposal = lru_cache(maxsize=512)(_decode_and_normalize)
+_parse_large_proposal = lru_cache(maxsize=16)(_decode_and_normalize)
 
 
 def project_id(text: str) -> str:

@@ -7,7 +7,17 @@ since receipts need its certificates.
 
 from typing import NamedTuple
 
-from swoosh.state import ClusterRegions, Erasure, Project, ProjectRegions, Regions, RemovedRecords, RetentionPolicy
+from swoosh import report_references
+from swoosh.state import (
+    ClusterRegions,
+    Erasure,
+    Project,
+    ProjectRegions,
+    Regions,
+    RemovedRecords,
+    RetentionPolicy,
+    as_project,
+)
 
 KEEP_EVERYTHING = RetentionPolicy()
 
@@ -15,13 +25,15 @@ KEEP_EVERYTHING = RetentionPolicy()
 class RecordRemoval(NamedTuple):
     """Identifies a range of a project's records that one log entry removes.
 
-    The range begins after the sequence number ``after``, and ends at ``upto``.
+    The range begins after the sequence number ``after``, and ends at ``upto``. ``kept_reports`` has the sequence
+    numbers of the reports that stay, because the state refers to them.
     """
 
     project: str
     after: int
     upto: int
     is_erasure: bool
+    kept_reports: frozenset[int] = frozenset()
 
 
 def get_retention_policy(cluster: ClusterRegions, regions: ProjectRegions) -> RetentionPolicy:
@@ -47,4 +59,17 @@ def find_records_removed_between(before: Project | None, after: Project) -> Reco
     then = None if before is None else get_removed_records_summary(before.regions)
     if now is None or now == then:
         return None
-    return RecordRemoval(after.id, then.seq if then else 0, now.seq, get_last_erasure(after.regions) is not None)
+    kept = frozenset(each.seq for each in report_references.collect_references(after.regions) if each.seq <= now.seq)
+    return RecordRemoval(after.id, then.seq if then else 0, now.seq, get_last_erasure(after.regions) is not None, kept)
+
+
+def list_reports_removed_between(before: Project | None, after: Project) -> list[tuple[str, int]]:
+    """List the reports that have outlived their records, and to which only the earlier state of a project refers.
+
+    Each is given as the project's id and the sequence number.
+    """
+    removed = None if before is None else get_removed_records_summary(before.regions)
+    if before is None or removed is None:
+        return []
+    dropped = report_references.list_dropped_reports(as_project(before.regions), as_project(after.regions), removed.seq)
+    return [(after.id, seq) for seq in dropped]

@@ -21,6 +21,7 @@ class WalRecord(msgspec.Struct, frozen=True):
 
     ``decided_on`` is present if the proposal named a part of the project instead of HEAD, and maps that part's path to
     the hash that was named. ``logged_inputs`` has the non-empty inputs that the chart lists under ``logged``.
+    ``report_hash`` is present if the step has a report (reports.py).
     """
 
     index: int
@@ -44,6 +45,7 @@ class WalRecord(msgspec.Struct, frozen=True):
     prev_record_hash: str
     decided_on: dict[str, str] | msgspec.UnsetType = msgspec.UNSET
     logged_inputs: dict[str, str | int | bool | list[str]] | msgspec.UnsetType = msgspec.UNSET
+    report_hash: str | msgspec.UnsetType = msgspec.UNSET
 
 
 def encode(record: WalRecord) -> bytes:

@@ -39,7 +39,7 @@ def derive_project_id(value: str) -> str:
     Raises:
         Malformed: the text is empty.
     """
-    value = strip_zero_width_joiners(unicodedata.normalize("NFC", value))
+    value = _strip_unprinted_characters(unicodedata.normalize("NFC", value))
     plain = value.strip().lower()
     try:
         if plain == value.strip() and plain != proposal.CLUSTER:
@@ -52,6 +52,13 @@ def derive_project_id(value: str) -> str:
     tag = compute_hex_digest("legacy", value.encode())[:PROJECT_ID_HASH_DIGITS]
     head = slug.strip("-._")[: limits.PROJECT_ID_CHARS_MAX - PROJECT_ID_HASH_DIGITS - 1] or "project"
     return proposal.project_id(f"{head}-{tag}")
+
+
+def _strip_unprinted_characters(value: str) -> str:
+    """Remove invisible, private and unassigned characters. Texts keep them, but ids never had them."""
+    if value.isascii():
+        return value
+    return "".join(each for each in value if unicodedata.category(each) not in ("Cf", "Co", "Cn"))
 
 
 def strip_zero_width_joiners(value: str) -> str:

@@ -1,8 +1,8 @@
 """Reads request bodies from WHOOSH's callers leniently: any JSON object is accepted, and unknown fields are ignored.
 
 No text reaches the log as it was sent. Each text is first normalised as signed proposals require: NFC, without control
-characters. A text is never truncated, and is refused if it is too long. Other values are dropped or kept only as a
-hash. A value of the wrong type counts as missing, because different releases of callers send different fields.
+characters. A text is never truncated, and is refused if it is too long. A value of the wrong type counts as missing,
+because forges use the same names for different things. A route that must not lose such a value calls a ``check_…``.
 """
 
 import json
@@ -27,14 +27,17 @@ _TIMESTAMP_SECONDS_MAX = 100_000_000_000
 """A timestamp above this limit is read as milliseconds since 1970 instead of seconds."""
 
 
-def parse_json_object(body: bytes) -> dict[str, Any]:
-    """Parse a request body as a JSON object. Floats, repeated fields and unknown fields are allowed.
+def parse_json_object(body: bytes, *, allows_repeats: bool = True) -> dict[str, Any]:
+    """Parse a request body as a JSON object. Floats and unknown fields are allowed.
 
     Raises:
-        Malformed: the body is not a JSON object, or is nested deeper than 32 levels.
+        Malformed: the body is not a JSON object, or is nested deeper than 32 levels. Or it repeats a field, of
+            which only the last value would be read, and ``allows_repeats`` is false.
     """
     try:
-        document = json.loads(body)
+        document = json.loads(
+            body, object_pairs_hook=None if allows_repeats else text_file.build_dict_rejecting_duplicates
+        )
     except json.JSONDecodeError as error:
         raise Malformed(f"the body is not JSON: {text_file.describe_json_error(error)}") from None
     except (ValueError, RecursionError) as error:
@@ -74,6 +77,31 @@ def get_first_text_field(document: Mapping[str, Any], *names: str, max_chars: in
     return ""
 
 
+def check_text_field(document: Mapping[str, Any], *names: str) -> None:
+    """Raise ``Malformed`` if none of the fields ``names`` holds a text, but one holds something else."""
+    for name in names:
+        value = document.get(name)
+        if value and isinstance(value, dict | list | bool) and not get_first_text_field(document, *names):
+            raise Malformed(f"{name}: expected a text, got {_describe_json_type(value)}")
+
+
+def check_text_list_field(document: Mapping[str, Any], *names: str) -> None:
+    """Raise ``Malformed`` if ``get_text_list_field`` would leave out a value because of its type."""
+    name = _find_list_field(document, names) or next(filter(document.get, names), "")
+    value = document.get(name, [])
+    for each in value if isinstance(value, list) else [value]:
+        if each is not None and not isinstance(each, str):
+            raise Malformed(f"{name}: expected a list of texts, got {_describe_json_type(each)}")
+
+
+def _describe_json_type(value: object) -> str:
+    return {dict: "an object", list: "a list", bool: "true or false"}.get(type(value), "a number")
+
+
+def _find_list_field(document: Mapping[str, Any], names: tuple[str, ...]) -> str:
+    return next((name for name in names if isinstance(value := document.get(name), list | str) and value), "")
+
+
 def _require_max_length(name: str, value: str, max_chars: int | None) -> str:
     if max_chars is not None and len(value) > max_chars:
         raise Malformed(f"{name}: a text has {len(value)} characters; at most {max_chars} can be kept")
@@ -83,14 +111,14 @@ def _require_max_length(name: str, value: str, max_chars: int | None) -> str:
 def get_text_list_field(
     document: Mapping[str, Any], *names: str, max_count: int | None = None, max_chars: int | None = None
 ) -> tuple[str, ...]:
-    """Return the distinct cleaned texts in the first named field that holds a list or a string.
+    """Return the distinct cleaned texts in the first named field that holds a list or a string, and is not empty.
 
     A string is split at commas and line ends.
 
     Raises:
         Malformed: there are more than ``max_count`` texts, or one has more than ``max_chars`` characters.
     """
-    name = next((name for name in names if isinstance(document.get(name), list | str)), "")
+    name = _find_list_field(document, names)
     value = document.get(name, [])
     parts = value.replace("\n", ",").split(",") if isinstance(value, str) else value
     cleaned = (_require_max_length(name, sanitize_text(each), max_chars) for each in parts if isinstance(each, str))
@@ -101,8 +129,8 @@ def get_text_list_field(
 
 
 def get_object_list_field(document: Mapping[str, Any], *names: str) -> list[dict[str, Any]]:
-    """Return the JSON objects in the first named field that holds a list or a single object."""
-    field_value = next((value for name in names if isinstance(value := document.get(name), list | dict)), [])
+    """Return the JSON objects in the first named field that holds a list or a single object, and is not empty."""
+    field_value = next((value for name in names if isinstance(value := document.get(name), list | dict) and value), [])
     return [
         each for each in ([field_value] if isinstance(field_value, dict) else field_value) if isinstance(each, dict)
     ]

@@ -1,42 +1,53 @@
-"""Brings text from other systems into the form that signed proposals must have."""
+"""Brings text from other systems into the form that signed proposals must have, and removes what could hide text.
+
+Only the characters that are named here are removed. So one that is newer than Python's Unicode tables stays.
+"""
 
 import re
 import unicodedata
-from collections.abc import Iterator
 
 _COMBINING_MARKS_MAX = 30
+_CONTROLS = "\x00-\x08\x0b-\x1f\x7f-\x9f"
+_DIRECTION_OVERRIDES = "\u202a-\u202e\u2066-\u2069"
+_TAGS = "\U000e0000-\U000e007f"
+_REMOVED_PATTERN = re.compile(f"[{_CONTROLS}{_DIRECTION_OVERRIDES}{_TAGS}]")
 ZERO_WIDTH_JOINERS = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
-_STRAY_JOINER_PATTERN = re.compile(rf"(?<![^\x00-\x7f])[{ZERO_WIDTH_JOINERS}]+(?![^\x00-\x7f])")
-"""Matches zero-width joiners that have no non-ASCII neighbour, and so were copied by mistake.
 
-Other joiners are kept, because Persian words and emoji need them.
-"""
+
+def protect_text(value: str) -> str:
+    """Normalise a text to NFC, and remove tag characters, direction overrides, excess combining marks, and control
+    characters except line feeds and tabs. A lone surrogate becomes a question mark.
+    """
+    text = _REMOVED_PATTERN.sub("", value)
+    if text.isascii():
+        return text
+    return unicodedata.normalize("NFC", _limit_combining_marks(text.encode("utf-8", "replace").decode()))
 
 
 def sanitize_text(value: str) -> str:
-    """Normalise a text to NFC, and remove control characters except line breaks, tabs and the joiners of letters."""
+    """Protect a text as ``protect_text`` does, and remove what was copied with it by mistake.
+
+    That is the white space around it, and invisible characters that have no non-ASCII neighbour. Other invisible
+    characters are kept, because many scripts and emoji need them.
+    """
     if value.isascii() and value.isprintable():  # most names and addresses
         return value.strip()
-    whole = value.strip().encode("utf-8", "replace").decode()  # lone surrogates become question marks
-    if any(map(unicodedata.combining, set(whole))):
-        whole = "".join(_limit_combining_marks(whole))
-    plain = _STRAY_JOINER_PATTERN.sub("", unicodedata.normalize("NFC", whole))
-    dropped = {
-        ord(each)
-        for each in set(plain) - {"\n", "\t", *ZERO_WIDTH_JOINERS}
-        if unicodedata.category(each).startswith("C")
-    }
-    return unicodedata.normalize("NFC", plain.translate(dict.fromkeys(dropped)).strip()) if dropped else plain
+    text = protect_text(value)
+    if invisible := find_invisible_characters(text):
+        text = re.sub(rf"(?<![^\x00-\x7f])[{invisible}]++(?![^\x00-\x7f])", "", text)
+    return text.strip()
 
 
-def _limit_combining_marks(value: str) -> Iterator[str]:
-    """Yield the characters of ``value``, keeping at most 30 combining marks on each letter (UAX #15, D3).
+def find_invisible_characters(text: str) -> str:
+    """Return the distinct format characters of a text, such as zero-width spaces and joiners."""
+    return "" if text.isascii() else "".join(sorted(each for each in set(text) if unicodedata.category(each) == "Cf"))
+
+
+def _limit_combining_marks(text: str) -> str:
+    """Keep at most 30 combining marks on each letter (UAX #15, D3).
 
     Unicode normalisation sorts these marks. The limit is needed because the time for that grows with the square of
     their number.
     """
-    marks = 0
-    for each in value:
-        marks = marks + 1 if unicodedata.combining(each) else 0
-        if marks <= _COMBINING_MARKS_MAX:
-            yield each
+    marks = "".join(sorted(each for each in set(text) if unicodedata.combining(unicodedata.normalize("NFD", each)[0])))
+    return re.sub(f"([{marks}]{{{_COMBINING_MARKS_MAX}}})[{marks}]+", r"\1", text) if marks else text

@@ -187,7 +187,8 @@ class ShimProxy:
             Malformed: The body is too large (TOO_LARGE) or too slow (TOO_SLOW).
         """
         is_long = request.path == "/transitions" or request.path.startswith("/webhooks/")
-        largest = limits.BATCH_BODY_BYTES_MAX if is_long else limits.BODY_BYTES_MAX
+        usual = limits.WHOOSH_BODY_BYTES_MAX if request.path.startswith("/api/v1/") else limits.BODY_BYTES_MAX
+        largest = limits.BATCH_BODY_BYTES_MAX if is_long else usual
         return await read_limited_body(request, largest, self._clock, BODY_TIMEOUT_SECONDS)
 
 

@@ -123,6 +123,21 @@ async def get_decision_record(request: web.Request) -> web.Response:
     return responses.build_encoded_json_response(data)
 
 
+@routes.get("/reports/{seq}")
+@requires(Permission.READ_PROJECT)
+async def get_report(request: web.Request) -> web.Response:
+    """Respond with the report of a project's step, as the bytes that were hashed."""
+    project, named = parse_project_parameter(request), request.match_info["seq"]
+    if not (named.isascii() and named.isdigit() and len(named) < limits.INTEGER_DIGITS_MAX):
+        raise Malformed(f"seq: expected the sequence number of a record, got {named[:40]!r}")
+    await wait_for_requested_consistency(request)
+    data = request.app[NODE_APP_KEY].store.read_report(project, int(named))
+    if data is None:
+        to_do = "Only a record with a report_hash has a report. After the retention period, an archive may have it."
+        return responses.build_refusal_response(Code.NOT_FOUND, f"{project} has no report {named}", help=to_do)
+    return responses.build_encoded_json_response(data)
+
+
 @routes.get("/rejections")
 @requires(Permission.READ_LIST)
 async def get_rejections(request: web.Request) -> web.Response:

@@ -2,7 +2,8 @@
 
 Every project's state hash must match its head row. If the store is a snapshot, the hash of all projects together must
 match the manifest. Every WAL record must follow from the previous record, and the Decision Records, the idempotency
-ledger and the head rows must follow from the WAL records.
+ledger and the head rows must follow from the WAL records. Each report must have the hash that its record or the state
+names.
 """
 
 from collections.abc import Iterator, Mapping
@@ -13,10 +14,21 @@ import msgspec
 from cluster.integrity.stored import IntegrityFinding, StoreUnderCheck, format_truncated_value
 from cluster.storage.oldest_records import StoredStep
 from cluster.storage.store import Store
-from swoosh import decision, genesis, idempotency, proposal, restore, snapshot, submission, wal
+from swoosh import (
+    decision,
+    genesis,
+    idempotency,
+    proposal,
+    report_references,
+    reports,
+    restore,
+    snapshot,
+    submission,
+    wal,
+)
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError, Malformed
 from swoosh.idempotency import LedgerEntry
-from swoosh.state import EMPTY_PROJECT_STATE_HASH, RemovedRecords
+from swoosh.state import EMPTY_PROJECT_STATE_HASH, Project, RemovedRecords
 from swoosh.wal import WalRecord
 
 
@@ -32,7 +44,8 @@ def verify_project_states(subject: StoreUnderCheck) -> list[IntegrityFinding]:
         findings.append(IntegrityFinding("state", f"index {divergence.at}", reason))
     for project_id, _ in subject.store.projects():
         try:
-            subject.store.project(project_id)
+            for _ in verify_reports_without_records(subject.store, subject.store.project(project_id)):
+                pass
         except CorruptDataError as error:
             findings.append(IntegrityFinding("state", project_id, str(error)))
     manifest = subject.store.read_snapshot_manifest(subject.store.position().index)
@@ -42,6 +55,29 @@ def verify_project_states(subject: StoreUnderCheck) -> list[IntegrityFinding]:
         except CorruptDataError as error:
             findings.append(IntegrityFinding("state", "manifest", str(error)))
     return findings
+
+
+def verify_reports_without_records(store: Store, project: Project | None) -> Iterator[None]:
+    """Verify the reports to which ``project`` refers and whose records are removed, and yield after each.
+
+    The others are verified with their records. Raise ``CorruptDataError`` if a report is altered or missing. If the
+    project has changed since it was read, a missing report may just have expired.
+    """
+    if project is None:
+        return
+    first_seq = store.read_first_stored_seq(project.id)
+    for seq, expected in sorted(
+        (each.seq, each.hash) for each in report_references.collect_references(project.regions)
+    ):
+        if seq >= first_seq:
+            return
+        data, head = store.read_report(project.id, seq), store.read_project_head(project.id)
+        if data is not None or (head and head.seq == project.seq):
+            try:
+                reports.check(data, expected)
+            except CorruptDataError as error:
+                raise CorruptDataError(f"{project.id} seq {seq}: {error}") from None
+        yield
 
 
 class HashChainHeads(NamedTuple):
@@ -146,6 +182,7 @@ def verify_step_continues_chains(
             "the decision record does not follow from the WAL record; one of them is altered or missing"
         )
     submission.check(step.submission, record, derived.dr_id)
+    reports.check(step.report, record.report_hash)
     entry = idempotency.build_ledger_entry(record, record_hash, derived.dr_id)
     ledger = idempotency.compute_next_ledger_digest(links.ledger, record.idem_key, entry)
     return HashChainHeads(record.seq, record_hash, record.state_post_hash, derived.dr_id, ledger), record, entry
@@ -158,7 +195,10 @@ def _verify_stored_step(store: Store, project_id: str, links: HashChainHeads, da
     """
     seq = links.seq + 1
     step = StoredStep(
-        data, store.read_decision_by_seq(project_id, seq) or b"", store.read_submission_record(project_id, seq)
+        data,
+        store.read_decision_by_seq(project_id, seq) or b"",
+        store.read_submission_record(project_id, seq),
+        store.read_report(project_id, seq),
     )
     links, record, entry = verify_step_continues_chains(project_id, links, step)
     require_equal(f"decision {links.decision}", store.read_decision_by_id(links.decision), step.decision)

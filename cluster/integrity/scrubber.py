@@ -5,6 +5,7 @@ Most stored data is not read for a long time, so damage to it would show only wh
 * every row of every column family against its checksum, including the rows of the log;
 * every project's rows against the state hash in its head row;
 * every record of every project with its Decision Record and its ledger entry, from the first record to the newest;
+* every report against the hash in its record, or else in the state;
 * every stored fact against the fact in memory.
 
 A damaged row raises `CorruptDataError`, which stops the node. Whether all nodes have *equal* hashes is checked by
@@ -19,7 +20,11 @@ from typing import Any
 
 import structlog
 
-from cluster.integrity.chains import compute_initial_state_hashes, verify_project_hash_chains
+from cluster.integrity.chains import (
+    compute_initial_state_hashes,
+    verify_project_hash_chains,
+    verify_reports_without_records,
+)
 from cluster.integrity.stored import StoreUnderCheck
 from cluster.raft import journal
 from cluster.runtime.clock import Clock
@@ -150,7 +155,9 @@ class StoreScrubber:
             yield from self._verify_column_family(family)
         for project_id in self._machine.project_ids():
             self.reading = project_id
-            yield from self._store.load_project_in_steps(project_id)
+            yield from verify_reports_without_records(
+                self._store, (yield from self._store.load_project_in_steps(project_id))
+            )
             yield from verify_project_hash_chains(self._store, project_id, self._initial_hashes)
 
     def _verify_column_family(self, family: ColumnFamily) -> Iterator[None]:

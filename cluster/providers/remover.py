@@ -12,7 +12,7 @@ the retention period.
 """
 
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Collection, Generator, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Generator, Iterable, Iterator, Sequence
 from functools import partial
 from heapq import nsmallest
 from itertools import islice, takewhile
@@ -28,7 +28,7 @@ from cluster.providers.time_observer import TimeObserver
 from cluster.runtime import exits
 from cluster.runtime.clock import compute_seconds_to_next_multiple
 from cluster.storage import archive
-from cluster.storage.oldest_records import iterate_oldest_steps
+from cluster.storage.oldest_records import StoredStep, iterate_oldest_steps
 from cluster.storage.project_summaries import TaskSummaries
 from cluster.storage.store import Store
 from swoosh import limits, observed_time, retention, state, wal
@@ -39,7 +39,7 @@ from swoosh.outcome import Accepted, Answer, Refused
 from swoosh.proposal import CLUSTER, STEWARD_KEY, encode_for_log
 from swoosh.regions.board.removal import is_task_removable, iter_removable_tasks
 from swoosh.settings import DAY_MS
-from swoosh.state import BoardTask, FinishedTask, Project, ProjectRegions, RetentionPolicy
+from swoosh.state import BoardTask, FinishedTask, Project, ProjectRegions, RemovedRecords, RetentionPolicy
 
 RECORDS_REMOVED = "RECORDS_REMOVED"
 RECORDS_PER_REMOVAL_MAX = 128
@@ -49,6 +49,8 @@ Every node deletes them while it applies the step, which takes a few millisecond
 """
 TASKS_PER_REMOVAL_MAX = min(32, limits.REMOVED_TASKS_MAX)
 FILE_RECORDS = 4_096
+FILE_REPORT_BYTES = 16 << 20
+"""A file of records ends once its reports have this many bytes, because the file is built in memory."""
 FILE_TASKS = 1_024
 SLICE_RECORDS = 32
 SLICE_TASKS = 512
@@ -294,9 +296,8 @@ class ExpiredDataRemover:
             archived if archived >= first else first + FILE_RECORDS - 1,
         )
         expired = takewhile(lambda each: each[1].stamp_ms <= before_ms, iterate_oldest_steps(self._store, project_id))
-        records = [
-            each async for each in _iterate_with_pauses(leadership, islice(expired, last - first + 1), SLICE_RECORDS)
-        ]
+        fitting = _limit_report_bytes(islice(expired, last - first + 1))
+        records = [each async for each in _iterate_with_pauses(leadership, fitting, SLICE_RECORDS)]
         if not records or self._store.read_first_stored_seq(project_id) != first:
             return  # it was erased meanwhile, or an earlier step has arrived after all
         if policy.archive and archived < first:
@@ -421,6 +422,18 @@ def _list_finished_tasks(
         if kind is archive.ArchivedTaskKind.BOARD
         else regions.results.entries.entries()
     )
+
+
+def _limit_report_bytes(
+    steps: Iterable[tuple[StoredStep, RemovedRecords]],
+) -> Iterator[tuple[StoredStep, RemovedRecords]]:
+    """Yield steps until their reports fill a file of the archive."""
+    size = 0
+    for step, ends in steps:
+        yield step, ends
+        size += len(step.report or b"")
+        if size >= FILE_REPORT_BYTES:
+            return
 
 
 def _get_record_time_ms(record: wal.WalRecord) -> int:

@@ -99,6 +99,15 @@ class Scanner:
         suspects = self._select_candidate_patterns(text)
         return _redact_matches(text, 0, suspects) if suspects else text
 
+    def redact_text_seen_as(self, text: str, view: str) -> str:
+        """Redact ``text`` wherever ``view`` has a secret. That is a copy of equal length, with some parts blanked."""
+        return _replace_matches(text, 0, _find_matches(view, self._select_candidate_patterns(view)))
+
+    def redact_field(self, name: str, text: str) -> str:
+        """Redact the text of a field, whose ``name`` may show that it is a secret. The name may be empty."""
+        named = f"{name}={text}" if name else text
+        return _redact_matches(named, len(named) - len(text), self._select_candidate_patterns(named))
+
     def begun(self, text: str) -> tuple[str, ...]:
         """Return the names of the rules for which ``text`` contains the beginning of a secret.
 
@@ -117,8 +126,7 @@ class Scanner:
     def _redact_value(self, value: Any, name: str) -> Any:
         match value:
             case str() if not _is_signature_field(name, value):
-                text = f"{name}={value}" if name else value
-                return _redact_matches(text, len(text) - len(value), self._select_candidate_patterns(text))
+                return self.redact_field(name, value)
             case dict():
                 return {self.redact_text(str(key)): self._redact_value(inner, str(key)) for key, inner in value.items()}
             case list() | tuple():
@@ -231,12 +239,15 @@ def _find_matches(text: str, suspects: list[_RulePattern]) -> list[tuple[int, in
 def _redact_matches(text: str, start: int, suspects: list[_RulePattern]) -> str:
     """Return the text from the offset `start` on, with every match of the patterns ``suspects`` replaced by the
     placeholder.
-
-    Overlapping matches get a single placeholder.
     """
+    return _replace_matches(text, start, _find_matches(text, suspects))
+
+
+def _replace_matches(text: str, start: int, matches: list[tuple[int, int, SecretRule]]) -> str:
+    """Return the text from the offset `start` on, with one placeholder for each run of overlapping ``matches``."""
     kept: list[str] = []
     at = start
-    for first, last, _ in _find_matches(text, suspects):
+    for first, last, _ in matches:
         if last <= at:
             continue
         if first >= at:

@@ -4,7 +4,7 @@ The files are compressed with gzip, and have one JSON object per line.
 
 ```text
 FOLDER/CLUSTER_ID/PROJECT/
-  records-000000000001-000000004096.jsonl.gz    {"record": …, "decision": …}, and "submission" if the step has one
+  records-000000000001-000000004096.jsonl.gz    {"record": …, "decision": …}, and any "submission" or "report"
   tasks-000000004711-3fa9c2d41b07.jsonl.gz      {"id": …, "task": …}, as they were after record 4711
   results-000000004712-8c1d02e6a95f.jsonl.gz    the same for the finished tasks of a council
 ```
@@ -63,11 +63,13 @@ class ArchiveFile(NamedTuple):
 
 def build_records_file(project: str, first: int, steps: Sequence[StoredStep]) -> ArchiveFile:
     """Build the archive file for consecutive steps of a project, starting at the sequence number ``first``."""
-    lines = [
-        b'{"record":%b,"decision":%b%b}\n' % (record, decided, b',"submission":' + submitted if submitted else b"")
-        for record, decided, submitted in steps
-    ]
+    lines = list(map(_encode_step_line, steps))
     return ArchiveFile(PurePosixPath(project, f"records-{first:012}-{first + len(steps) - 1:012}.jsonl.gz"), lines)
+
+
+def _encode_step_line(step: StoredStep) -> bytes:
+    fields = (b'"%b":%b' % (name.encode(), data) for name, data in step._asdict().items() if data)
+    return b"{%b}\n" % b",".join(fields)
 
 
 def encode_task_line(name: str, task: BoardTask | FinishedTask) -> bytes:
@@ -210,6 +212,7 @@ class _ArchivedStepLine(msgspec.Struct, forbid_unknown_fields=True):
     record: msgspec.Raw
     decision: msgspec.Raw
     submission: msgspec.Raw = msgspec.Raw()
+    report: msgspec.Raw = msgspec.Raw()
 
 
 class _ArchivedTaskLine(msgspec.Struct, forbid_unknown_fields=True):
@@ -253,7 +256,7 @@ def _read_step_file(folder: ArchiveFolder, path: PurePosixPath, expected_seqs: r
     Raise CorruptDataError unless their sequence numbers are exactly ``expected_seqs``.
     """
     steps = [
-        StoredStep(bytes(line.record), bytes(line.decision), bytes(line.submission) or None)
+        StoredStep(bytes(line.record), bytes(line.decision), bytes(line.submission) or None, bytes(line.report) or None)
         for line in _decode_archive_lines(folder, path, _ArchivedStepLine)
     ]
     try:

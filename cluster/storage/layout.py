@@ -23,6 +23,7 @@
 | DECISION   | project `NUL` seq                        | the Decision Record derived from it                          |
 | DECISION   | `#` dr_id (32 bytes)                     | the key of that record; no project id begins with `#`        |
 | SUBMISSION | project `NUL` seq                        | the submission record, where the record accepted one         |
+| SUBMISSION | project `NUL` 0 seq                      | the report, where the step has one; no record has the seq 0  |
 | OUTBOX     | outbox `NUL` project                     | up to which seq the outbox's sink has the project's records  |
 | OUTBOX     | `!` outbox `NUL` project `NUL` seq       | why the sink never got this one                              |
 | REGISTRY   | kind `NUL` subject                       | the newest fact                                              |
@@ -123,6 +124,14 @@ def build_record_key(project: str, seq: int) -> bytes:
     The matching Decision Record has the same key.
     """
     return project.encode() + _NUL + encode_number_key(seq)
+
+
+def build_report_key(project: str, seq: int) -> bytes:
+    """Return the key of the report that came with a project's step with the sequence number ``seq``.
+
+    Reports share a family with submission records, because an earlier release cannot open a store with a new family.
+    """
+    return build_record_key(project, 0) + encode_number_key(seq)
 
 
 def decode_record_key(key: bytes) -> tuple[str, int]:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from cluster.storage.store import Store, decode_decision_id
-from swoosh import idempotency, submission, wal
+from swoosh import idempotency, reports, submission, wal
 from swoosh.errors import CorruptDataError
 from swoosh.state import RemovedRecords
 
@@ -16,12 +16,13 @@ from swoosh.state import RemovedRecords
 class StoredStep(NamedTuple):
     """Holds the records that a node stores for one accepted step, as the exact bytes that were hashed.
 
-    Only few steps have a ``submission``.
+    Only few steps have a ``submission`` or a ``report``.
     """
 
     record: bytes
     decision: bytes
     submission: bytes | None
+    report: bytes | None = None
 
 
 def iterate_oldest_steps(store: Store, project: str) -> Iterator[tuple[StoredStep, RemovedRecords]]:
@@ -34,7 +35,7 @@ def iterate_oldest_steps(store: Store, project: str) -> Iterator[tuple[StoredSte
     between two steps.
 
     Raises:
-        CorruptDataError: a record does not continue the hash chain, or lacks its Decision Record.
+        CorruptDataError: a record does not continue the hash chain, or lacks its Decision Record or its report.
     """
     last = store.read_removed_records_summary(project)
     seq, previous, ledger = (last.seq, last.record_hash, last.ledger_digest) if last else (0, "", "")
@@ -53,7 +54,9 @@ def iterate_oldest_steps(store: Store, project: str) -> Iterator[tuple[StoredSte
             if record.transition_name in submission.SUBMITTING_TRANSITIONS
             else None
         )
+        report = store.read_report(project, seq) if record.report_hash else None
+        reports.check(report, record.report_hash)
         stamp_ms = record.timestamp // 1000
         state_hash = record.state_post_hash
         ends = RemovedRecords(seq, record.index, stamp_ms, record.hlc, previous, dr_id, state_hash, ledger)
-        yield StoredStep(data, decided, submitted), ends
+        yield StoredStep(data, decided, submitted, report), ends

@@ -17,15 +17,21 @@ import yaml
 import swoosh.all_rules  # noqa: F401  (registers what the chart names)
 from cluster.config import packaged_chart
 from docs.generate.docstrings import read_description, read_field_descriptions, read_summary
-from swoosh import facts
+from swoosh import facts, limits
 from swoosh.catalog import INPUTS
 from swoosh.chart import Chart, Transition
 from swoosh.inputs import Inputs
 from swoosh.merkle import MerkleMap
+from swoosh.reports import REPORT_INPUT, StepReport
 from swoosh.state import ClusterRegions, Identity, ProjectRegions, derive_control_flags
 
 Schema = dict[str, Any]
 REFERENCE_PREFIX = "#/components/schemas/"
+_REPORT_DESCRIPTION = (
+    "The whole text, if the other inputs have only its beginning, and the artifacts. It may have "
+    f"{limits.REPORT_BYTES_MAX} bytes as canonical JSON. It is stored beside the state, "
+    "and `GET /reports/{seq}` returns it."
+)
 _EXAMPLES = Path(__file__).with_name("example_inputs.yaml")
 _SCALAR_TYPES = {str: "string", int: "integer", bool: "boolean", NoneType: "null"}
 _LENGTH_KEYWORDS = {"string": "Length", "array": "Items", "object": "Properties"}
@@ -71,6 +77,8 @@ class _SchemaBuilder:
         except msgspec.ValidationError as error:
             self.problems.append(f"give {transition.name} a valid example in {_EXAMPLES}: {error}")
         inputs = self._describe_struct(kind) | {"examples": [example]}
+        if transition.takes_report:
+            inputs["properties"][REPORT_INPUT] = self._describe(StepReport) | {"description": _REPORT_DESCRIPTION}
         notes = [transition.why, f"It is signed by the role {' or '.join(transition.by)}."]
         if transition.window:
             notes.append(f"It needs an open `{transition.window}` window.")

@@ -341,7 +341,7 @@ def begin_election(c: Context[Profiles]) -> Mapping[str, Any]:
     rules = replace(electors, planned_roles=sent.roles, formation=formation)
     council = replace(_begin_next_election(rules), removed=held.removed if by_itself else UNSET)
     if not by_itself and (now_ms := get_step_time(c)):
-        council = replace(council, request=RolesRequest(council.election, now_ms))
+        council = replace(council, request=RolesRequest(council.election, now_ms, c.report))
     return {"council": _record_vacated_roles(c, council)}
 
 

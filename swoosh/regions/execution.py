@@ -9,7 +9,7 @@ finished tasks move to the region ``results``. A council that works on the board
 """
 
 from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
 from msgspec import UNSET, Meta
 from msgspec.structs import replace
@@ -115,7 +115,7 @@ class Artifacts(Inputs, frozen=True):
 
     plan_hash: str
     """The hash of the locked plan. Copy it from ``Execution.Plan.PlanHash``."""
-    artifacts: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.EVIDENCE_MAX)]
+    artifacts: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.ARTIFACTS_MAX)]
     """Distinct hashes that you compute of the artifacts, in any way: ``sha256-`` and 64 lower-case hex digits. At least
     one must be new for this plan and window."""
 
@@ -314,7 +314,7 @@ def complete_task(c: Context[TaskResult]) -> Mapping[str, Any]:
     no result are removed."""
     done = {"state": "DONE", "owner": c.principal, "last_owner": UNSET, "expires_beat": 0, "expires_ms": 0}
     result: dict[str, object] = {"evidence": c.inputs.evidence, "result": c.inputs.result or UNSET, "verdicts": {}}
-    changes = {**done, **result, "since_ms": get_step_time(c)}
+    changes = {**done, **result, "result_report": c.report, "since_ms": get_step_time(c)}
     return {"execution": _replace_task_fields(c.regions.execution, c.inputs.task, changes)}
 
 
@@ -323,11 +323,12 @@ def release_task(c: Context[TaskName]) -> Mapping[str, Any]:
     """Reopen the task, and record its last owner, because a late result from that owner may still count."""
     execution, name = c.regions.execution, c.inputs.task
     task = execution.tasks[name]
-    return {
-        "execution": _replace_task_fields(
-            execution, name, {**_build_reopened_task_fields(c, task), "last_owner": task.owner}
-        )
+    changes = {
+        **_build_reopened_task_fields(c, task),
+        "last_owner": task.owner,
+        "reason_report": c.report or task.reason_report,
     }
+    return {"execution": _replace_task_fields(execution, name, changes)}
 
 
 # --- review -----------------------------------------------------------------------------------------------------------
@@ -432,7 +433,7 @@ def record_approval(c: Context[Approval]) -> Mapping[str, Any]:
     """
     execution, is_operator = _set_active_window(c), signed_by_operator(c)
     verdict, seats = (
-        Review(c.inputs.verdict, c.inputs.reason, by_operator=is_operator or UNSET),
+        Review(c.inputs.verdict, c.inputs.reason, by_operator=is_operator or UNSET, report=c.report),
         _get_roles_by_principal(c),
     )
     changed = []
@@ -459,13 +460,14 @@ def reopen_rejected(c: Context[object]) -> Mapping[str, Any]:
     changed = []
     for name, task in execution.tasks.entries():
         if review.is_rejected(task):
-            reasons = tuple(each.reason for _, each in sorted(task.verdicts.items()) if each.verdict == REJECT)
-            rejections = (*task.rejections, *reasons)[-limits.REJECTIONS_KEPT :]
+            rejecting = [each for _, each in sorted(task.verdicts.items()) if each.verdict == REJECT]
+            rejections = (*task.rejections, *(each.reason for each in rejecting))[-limits.REJECTIONS_KEPT :]
             last_owner = task.owner if task.state == "CLAIMED" else task.last_owner
             reopened = replace(
                 task,
                 verdicts={},
                 rejections=rejections,
+                reason_report=rejecting[-1].report if rejecting else task.reason_report,
                 last_owner=last_owner,
                 rejected_results=append_rejected_result(c, task),
                 **_build_reopened_task_fields(c, task),
@@ -484,8 +486,18 @@ def _build_council_review(c: Context[object]) -> CouncilReview:
 # --- reverb -----------------------------------------------------------------------------------------------------------
 
 
+class _AnyArtifacts(Protocol):
+    """Stands for every version of a plan's artifacts."""
+
+    @property
+    def plan_hash(self) -> str: ...
+
+    @property
+    def artifacts(self) -> tuple[str, ...]: ...
+
+
 @guard
-def artifact_hashes(c: Context[Artifacts]) -> Verdict:
+def artifact_hashes(c: Context[_AnyArtifacts]) -> Verdict:
     """Reads the plan and its submissions; refuses artifacts of another plan, or a submission without a new artifact."""
     held = c.regions.execution
     if held.plan is None or c.inputs.plan_hash != held.plan.plan_hash:
@@ -506,10 +518,10 @@ def new_window(c: Context[object]) -> Verdict:
 
 
 @effect
-def record_submission(c: Context[Artifacts]) -> Mapping[str, Any]:
+def record_submission(c: Context[_AnyArtifacts]) -> Mapping[str, Any]:
     """Record the artifacts, the plan and the window of the submission."""
     held = _set_active_window(c)
-    submitted = SlurpSubmission(c.inputs.plan_hash, held.active_window_id, c.inputs.artifacts, c.principal)
+    submitted = SlurpSubmission(c.inputs.plan_hash, held.active_window_id, c.inputs.artifacts, c.principal, c.report)
     return {"execution": replace(held, submissions=(*held.submissions, submitted)[-limits.SUBMISSIONS_KEPT :])}
 
 

@@ -4,7 +4,7 @@ WHOOSH's agents know no phases, and may send a result only once.
 """
 
 from collections.abc import Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
 from msgspec import UNSET, Meta
 from msgspec.structs import replace
@@ -26,7 +26,7 @@ from swoosh.state import MemberSubmission, SlurpSubmission
 class MemberResult(Inputs, frozen=True):
     """Lists the hashes of a member's artifacts, and gives the address and the text that reviewers see."""
 
-    artifacts: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.EVIDENCE_MAX)]
+    artifacts: Annotated[tuple[str, ...], Meta(min_length=1, max_length=limits.ARTIFACTS_MAX)]
     """Distinct hashes that you compute of the artifacts, in any way: ``sha256-`` and 64 lower-case hex digits."""
     evidence: Address
     """An address of your choice at which reviewers find the result, such as a ``ucxl://`` address."""
@@ -38,6 +38,19 @@ class MemberResult(Inputs, frozen=True):
         check_distinct("artifacts", self.artifacts)
 
 
+class _AnyMemberResult(Protocol):
+    """Stands for every version of a member's result."""
+
+    @property
+    def artifacts(self) -> tuple[str, ...]: ...
+
+    @property
+    def evidence(self) -> str: ...
+
+    @property
+    def result(self) -> str: ...
+
+
 @guard
 def role_held(c: Context[object]) -> Verdict:
     """Reads the council; refuses a signer that neither holds a role nor has claimed one in the running election."""
@@ -47,7 +60,7 @@ def role_held(c: Context[object]) -> Verdict:
 
 
 @guard
-def submission_new(c: Context[MemberResult]) -> Verdict:
+def submission_new(c: Context[_AnyMemberResult]) -> Verdict:
     """Reads the members' waiting results; refuses if this one is among them, or if there are too many."""
     waiting = list_waiting_submissions(c.regions.execution)
     if any((each.submitter, each.artifacts) == (c.principal, c.inputs.artifacts) for each in waiting):
@@ -58,10 +71,12 @@ def submission_new(c: Context[MemberResult]) -> Verdict:
 
 
 @effect
-def keep_member_submission(c: Context[MemberResult]) -> Mapping[str, Any]:
+def keep_member_submission(c: Context[_AnyMemberResult]) -> Mapping[str, Any]:
     """Add the result to the plan as a finished task during WORK and REVIEW, and otherwise keep it for the next plan."""
     execution, name = c.regions.execution, f"{SUBMISSION_TASK_PREFIX}{c.regions.epoch.get('Execution', 0)}"
-    submission = MemberSubmission(c.principal, c.inputs.artifacts, c.inputs.evidence, c.inputs.result, name)
+    submission = MemberSubmission(
+        c.principal, c.inputs.artifacts, c.inputs.evidence, c.inputs.result, name, report=c.report
+    )
     if execution.phase in ("WORK", "REVIEW"):
         return {"execution": add_submission_to_plan(execution, c.regions.council, submission)}
     return {"execution": replace(execution, member_submissions=(*list_waiting_submissions(execution), submission))}
@@ -90,7 +105,7 @@ def forward_member_submission(c: Context[object]) -> Mapping[str, Any]:
     assert execution.plan is not None, "REVERB has a plan"
     oldest, *others = list_waiting_submissions(execution)
     submitted = SlurpSubmission(
-        execution.plan.plan_hash, execution.active_window_id, oldest.artifacts, oldest.submitter
+        execution.plan.plan_hash, execution.active_window_id, oldest.artifacts, oldest.submitter, oldest.report
     )
     submissions = (*execution.submissions, submitted)[-limits.SUBMISSIONS_KEPT :]
     return {"execution": replace(execution, submissions=submissions, member_submissions=tuple(others) or UNSET)}

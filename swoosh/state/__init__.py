@@ -124,6 +124,7 @@ from swoosh.state.registry import (
     RolloutRegion,
     SettingsRegion,
 )
+from swoosh.state.reports import ReportReference
 from swoosh.state.results import CouncilResultsRegion, CycleOutcome, CycleResult, FinishedTask
 from swoosh.state.retention import Erasure, RemovedRecords, RetentionPolicy, RetentionRegion
 from swoosh.state.rows import (
@@ -253,6 +254,7 @@ __all__ = [
     "Regions",
     "RemarkReply",
     "RemovedRecords",
+    "ReportReference",
     "RepositoryIdentity",
     "RequestKind",
     "RetentionPolicy",

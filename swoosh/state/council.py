@@ -3,6 +3,7 @@
 import msgspec
 
 from swoosh.state.base import StateRegion, StateValue
+from swoosh.state.reports import ReportReference
 
 DEFAULT_PHASE_DURATION_MS = 30 * 60_000
 
@@ -100,6 +101,8 @@ class RolesRequest(StateValue, frozen=True):
     """The number of the election that the request has begun."""
     applied_ms: int
     """When it was applied, in ms since 1970."""
+    report: ReportReference | msgspec.UnsetType = msgspec.UNSET
+    """The report with the request's brief and repository, if those were not the project's."""
 
 
 class Council(StateRegion, frozen=True):

@@ -5,6 +5,7 @@ from msgspec import field
 
 from swoosh.merkle import MerkleMap
 from swoosh.state.base import StateRegion, StateValue
+from swoosh.state.reports import ReportReference
 from swoosh.state.verdict import Verdict
 
 
@@ -42,6 +43,10 @@ class Task(StateValue, frozen=True):
     """When the task was last claimed, in ms since 1970. Since statechart 12."""
     rejected_results: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """Hashes of the latest 16 rejected results that callers of WHOOSH's routes have sent. Since statechart 12."""
+    result_report: ReportReference | msgspec.UnsetType = msgspec.UNSET
+    """The report with the whole of ``Result`` and all artifacts, if the result came with one."""
+    reason_report: ReportReference | msgspec.UnsetType = msgspec.UNSET
+    """The report of the release or the rejection that has last reopened the task, if that came with one."""
 
 
 class DeliveredWork(StateValue, frozen=True):
@@ -110,6 +115,8 @@ class SlurpSubmission(StateValue, frozen=True):
     work."""
     submitter: str
     """The principal that has submitted them. For a forwarded result it is the member, and not the leader."""
+    report: ReportReference | msgspec.UnsetType = msgspec.UNSET
+    """The report with the text and the artifacts' addresses, if the submission came with one."""
 
 
 class MemberSubmission(StateValue, frozen=True):
@@ -128,6 +135,8 @@ class MemberSubmission(StateValue, frozen=True):
     releases: int | msgspec.UnsetType = msgspec.UNSET
     """That task's ``Releases`` when the result joined the plan, and missing until then. If the task's count is higher
     now, the result was rejected."""
+    report: ReportReference | msgspec.UnsetType = msgspec.UNSET
+    """The report with the whole text and the artifacts' addresses, if the result came with one."""
 
 
 class Execution(StateRegion, frozen=True):

@@ -5,6 +5,7 @@ board.
 import msgspec
 
 from swoosh.state.base import StateValue
+from swoosh.state.reports import ReportReference
 
 
 class Verdict(StateValue, frozen=True):
@@ -22,3 +23,5 @@ class Verdict(StateValue, frozen=True):
     verdict on a board without a council."""
     role: str | msgspec.UnsetType = msgspec.UNSET
     """The reviewer's role in a council on the board, since statechart 7. Missing for any other reviewer."""
+    report: ReportReference | msgspec.UnsetType = msgspec.UNSET
+    """The report with the whole reason, if the verdict came with one."""

@@ -72,12 +72,45 @@ def many(**role):
         (many(description="x" * 3800), "only the name of r16 is kept"),
     ],
 )
-async def test_what_cannot_be_stored_is_left_out_with_a_warning(node, serve, changes, warning):
+async def test_before_the_activation_what_cannot_be_stored_is_left_out(node, serve, monkeypatch, changes, warning):
+    monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", released_chart(12))
+    node = UnreplicatedNode(whoosh=node.whoosh)
     made = await (await serve(node)).post("/api/v1/opportunities/council", ASKED | changes)
     assert made.status == 201 and made.body["warnings"][0].startswith(warning)
     offered = offer(node)
     assert offered["core_roles"][0]["required_skills"][0] == "gis"
     assert CANARY not in str((made.body, offered))
+
+
+@pytest.mark.parametrize(
+    ("changes", "reason"),
+    [
+        ({"project_name": "x" * 5000}, "project_name has 5000 characters; at most 4096"),
+        (many(required_skills=["x" * 200]), "a skill of r0 has 200 characters; at most 128"),
+        (many(required_skills=["gis", 7]), "required_skills: expected a list of texts, got a number"),
+        (many(required_skills=list(map(str, range(65)))), "r0 has 65 skills; at most 64"),
+        (many(required_skills=list(map(str, range(8)))), "together have 505 skills; at most 500"),
+        (many(description="x" * 3800), "bytes; at most 65536"),
+        ({"core_roles": [SURVEYOR, {**SURVEYOR, "description": "Another"}]}, "is described twice"),
+        ({"core_roles": [SURVEYOR, {"description": "Nameless"}]}, "core_roles: expected each role as a name"),
+        ({"project_brief": {"goal": "Maps"}}, "project_brief: expected a text, got an object"),
+    ],
+)
+async def test_what_cannot_be_stored_is_refused(node, ask, changes, reason):
+    made = await ask.post("/api/v1/opportunities/council", ASKED | changes)
+    assert made.status == 400 and reason in made.body["error"]
+    assert not node.machine.has_project("c1")
+
+
+async def test_a_secret_in_a_description_is_redacted_in_place(node, ask):
+    changes = {"project_name": f"the {CANARY}", "core_roles": [{**SURVEYOR, "description": f"use {CANARY} now"}]}
+    made = await ask.post("/api/v1/opportunities/council", ASKED | changes)
+    assert (made.status, len(made.body["warnings"])) == (201, 2)
+    offered = offer(node)
+    assert (offered["project_name"], offered["core_roles"][0]["description"]) == (
+        "the [REDACTED]",
+        "use [REDACTED] now",
+    )
 
 
 async def test_an_outdated_statechart_refuses_the_whole_request(node, serve, monkeypatch):

@@ -511,7 +511,13 @@ CLAIMS = f"councils/{COUNCIL}/claims"
         ("agents/register", FLEET, {"agent_id": "a", "multiaddrs": [LONG]}, 400, "multiaddrs: .* 512 "),
         ("agents/a/status", FLEET, {"status": LONG}, 400, "status: .* 128 "),
         ("tasks/ingest", SERVICE, {"sources": [f"s{n}" for n in range(257)]}, 400, "sources: 257 .* 256 "),
-        ("teams/lyra/submissions", FLEET, {"agent_id": "a", "artifacts": MANY}, 400, "artifacts: 65 .* 64 "),
+        (
+            "teams/lyra/submissions",
+            FLEET,
+            {"agent_id": "a", "artifacts": list(map(str, range(101)))},
+            400,
+            "artifacts: 101 .* 100 ",
+        ),
     ],
     ids=lambda value: value if isinstance(value, str) and len(value) < 50 else "",
 )
@@ -531,7 +537,8 @@ async def test_a_bad_request_is_refused_with_the_reason_and_changes_nothing(
         (b"{", "application/json", 400),
         (b'{"a":' * 40 + b"1" + b"}" * 40, "application/json", 413),
         (b"[" * 100_000, "application/json", 400),
-        (b'{"id":"' + b"x" * 300_000 + b'"}', "application/json", 413),
+        (b'{"id":"' + b"x" * limits.WHOOSH_BODY_BYTES_MAX + b'"}', "application/json", 413),
+        (b'{"id": "lyra", "core_roles": ["dev"], "brief": "One.", "brief": "Two."}', "application/json", 400),
     ],
 )
 async def test_a_malformed_or_too_large_body_is_refused(body: bytes, media: str, status: int, ask: Caller) -> None:
@@ -544,6 +551,18 @@ def test_many_combining_marks_on_one_letter_are_cut_before_sorting() -> None:
     found = sanitize_text("a" + "\u0301" * 100_000 + "\u0316" * 100_000 + "b")
     assert found[0] == "\xe1" or found[0] == "a"
     assert len(found) < 40 and found.endswith("b")
+
+
+def test_marks_that_removal_or_normalisation_brings_together_are_cut_too() -> None:
+    assert len(sanitize_text("a" + "\u0301\x00\u0316" * 1_000)) < 40
+    assert len(sanitize_text("\u0f40" + "\u0f73" * 1_000)) < 70
+
+
+def test_only_the_named_characters_are_removed() -> None:
+    unknown_to_python = "\U0003fffd"
+    kept = f"a{unknown_to_python}\ue000b \u0600\u0661 \u05d0\u200f \u0e01\u200b\u0e02"
+    assert sanitize_text(f"\ufeffx {kept}\x1b\x85\U000e0041\u2066\r\n") == f"x {kept}"
+    assert derived_ids.derive_project_id(f"atlas{unknown_to_python}") == "atlas", "ids are as they were"
 
 
 def test_joiners_stay_where_letters_need_them() -> None:

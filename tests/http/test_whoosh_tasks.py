@@ -7,6 +7,7 @@ import pytest
 from cluster.http.whoosh.outcomes import parse_task_outcome
 from cluster.node.task_index import ANY_STATUS, TaskStatusIndex
 from cluster.providers.whoosh_settings import WhooshSettings
+from cluster.storage.kv import ColumnFamily
 from swoosh import limits
 from swoosh.hashing import digest
 from tests.helpers.core.charts import released_chart
@@ -106,7 +107,13 @@ async def test_a_result_comes_back(ask, claimed, result, kept):
 
 @pytest.mark.parametrize("result", ["x" * 4_097, f"I used {SECRET}"], ids=["long", "secret"])
 @pytest.mark.parametrize(("status", "field"), [("completed", "result"), ("failed", "reason")])
-async def test_a_text_that_cannot_be_kept_is_kept_as_a_hash(ask, claimed, result, status, field):
+async def test_before_the_activation_such_a_text_is_kept_as_a_hash(node, serve, monkeypatch, result, status, field):
+    monkeypatch.setattr("tests.helpers.node.unreplicated_node.CHART", released_chart(12))
+    old = UnreplicatedNode(whoosh=node.whoosh, settings=node.settings)
+    old.begins("atlas", REPOSITORY)
+    ask = await serve(old)
+    await ingest(ask)
+    await step(ask, "claim")
     reply = await step(ask, "complete", result=result, status=status)
     assert (reply.status, len(reply.body["warnings"])) == (200, 1)
     assert (await shown(ask))[field] == digest("legacy-result", result)
@@ -120,13 +127,19 @@ async def test_a_text_that_cannot_be_kept_is_kept_as_a_hash(ask, claimed, result
         {"result": f"done\r{SECRET}"},
         {"result": f"\x1b[32m{SECRET}"},
         {"result": f'{{"log": "line\\n{SECRET}"}}'},
+        {"result": f"\u05d0 {SECRET[:9]}\u200b{SECRET[9:]}"},
+        {"result": f"{'long ' * 2_000}{SECRET}"},
+        {"result": {SECRET: 1}},
+        {"result": "done", "summary": SECRET},
         {"artifacts": [f"https://files.example/?t={SECRET}"]},
+        {"artifacts": ["ucxl://map", {"token": SECRET}]},
     ],
 )
 async def test_a_secret_in_the_output_of_a_program_is_not_stored(node, ask, claimed, said):
     reply = await step(ask, "complete", **said)
     assert (reply.status, len(reply.body["warnings"])) == (200, 1)
-    assert SECRET not in repr(regions(node, "atlas").tasks.entries["issue-1"])
+    assert "[REDACTED]" in str(await shown(ask))
+    assert SECRET[9:] not in repr([list(node.store.kv.iterate(family)) for family in ColumnFamily])
 
 
 async def test_another_object_is_another_result(ask, claimed):
@@ -137,7 +150,7 @@ async def test_a_reported_error_never_passes_silently(ask, claimed):
     assert (await step(ask, "complete", status="completed", success=False)).body["status"] == "open"
     await step(ask, "claim")
     reply = await step(ask, "complete", status="done", error="boom")
-    assert (reply.body["status"], reply.body["warnings"][0][:6]) == ("completed", "error:")
+    assert (reply.body["status"], (await shown(ask))["details"]) == ("completed", {"error": "boom"})
 
 
 @pytest.mark.parametrize(

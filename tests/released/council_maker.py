@@ -7,6 +7,7 @@ From format 8 on, a third project has held work and new assets, two scanners hav
 From format 9 on, that project has a runner and a pool that send heartbeats, a lease that has expired, and a
 commit that was reviewed at a forge, submitted again with replies, and reviewed once more.
 From format 10 on, callers of WHOOSH's routes have had results rejected, and a role has lost its holder.
+From format 11 on, they have sent reports of every kind.
 
     .venv/bin/python -m tests.released.council_maker tests/released FORMAT
 
@@ -34,6 +35,8 @@ from tests.system.conftest import create
 PROJECT = "atlas"
 CONTENT = digest("sample", "content")
 ON_BOARD = "borealis"
+LONG_TEXT = "Die Karte, 地图, 🗺.\n" * 500 + "The end."
+ARTIFACTS = [*(f"ucxl://map/{number}" for number in range(99)), {"name": "scale", "factor": 0.5}]
 
 
 async def step(cluster, key, transition, inputs=None, *, window="first", project=PROJECT):
@@ -218,6 +221,29 @@ async def add_whoosh_callers(cluster):
     assert all(f"'{name}'" in plan for name in ("RejectedResults", "SinceMs", "ClaimedMs", "Request", "VacatedMs"))
 
 
+async def add_reports(cluster):
+    """The project `fornax` gets a reference to a report in every field that can have one."""
+    sign = partial(step, cluster, project="fornax")
+    await prepare(cluster, "fornax", whoosh_developer="ada")
+    pins = await read_pins(cluster, "fornax")
+    await sign("proposer", "EXECUTION_BEGUN", pins)
+    plan = pins | {"plan_hash": CONTENT, "tasks": {"map": "Draw the map"}}
+    await sign("proposer", "EXECUTION_PLAN_LOCKED", plan)
+    await call(cluster, "tasks/ingest", project_id="fornax", issue={"number": 1, "title": "Name the rivers"})
+    for task in ("tasks/fornax.map", "tasks/fornax.issue-1"):
+        for report in ({"status": "failed", "error": LONG_TEXT}, {"result": LONG_TEXT, "artifacts": ARTIFACTS}):
+            await call(cluster, f"{task}/claim", agent_id="ada")
+            await call(cluster, f"{task}/complete", agent_id="ada", **report)
+    await call(cluster, "tasks/fornax.issue-1/review", agent_id="bob", verdict="approve", reason=LONG_TEXT)
+    await sign("proposer", "EXECUTION_REVIEW_OPENED")
+    await sign("operator", "EXECUTION_APPROVAL_RECORDED", {"verdict": "approve", "tasks": ["map"]})
+    await sign("proposer", "EXECUTION_APPROVED")
+    await call(cluster, "teams/fornax/submissions", agent_id="ada", result=LONG_TEXT, artifacts=ARTIFACTS)
+    await sign("proposer", "EXECUTION_NEXT_WINDOW", window="second")
+    await call(cluster, "teams/fornax/submissions", agent_id="ada", result=LONG_TEXT, artifacts=["ucxl://later"])
+    await call(cluster, "opportunities/council", council_id="draco", project_brief=LONG_TEXT, core_roles=["lead"])
+
+
 async def fill(cluster, stored_format):
     await prepare(cluster, PROJECT)
     pins = await read_pins(cluster, PROJECT)
@@ -240,6 +266,8 @@ async def fill(cluster, stored_format):
     await step(cluster, "agent-2", "EXECUTION_TASK_CLAIMED", {"task": "lexer"}, window="second")
     if stored_format >= 10:
         await add_whoosh_callers(cluster)  # first, because later findings block the content
+    if stored_format >= 11:
+        await add_reports(cluster)
     if stored_format >= 5:
         await fill_board(cluster)
         settings = {

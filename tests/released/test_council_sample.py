@@ -11,7 +11,7 @@ from chaos.live import LiveCluster, find_free_base_port
 from cluster.cli import main
 from tests.helpers.common.archives import unpack
 from tests.helpers.node.terminal import typed
-from tests.released.council_maker import PROJECT, step
+from tests.released.council_maker import ARTIFACTS, LONG_TEXT, PROJECT, step
 from tests.released.samples import move
 from tests.released.whoosh_steps import REPOSITORY, call, hear, reject_first_result, serving_whoosh
 
@@ -99,3 +99,22 @@ async def test_whooshs_callers_wait_for_the_activation_and_then_go_on(tmp_path):
     finally:
         cluster.close()
     assert_verifies(home)
+
+
+@pytest.mark.system
+async def test_stored_reports_read_back(tmp_path):
+    home = unpack_version(HERE / "council-11.tar.xz", tmp_path)
+    move(home, find_free_base_port(1))
+    cluster = LiveCluster(home)
+    try:
+        with serving_whoosh(cluster):
+            cluster.start()
+            await cluster.wait_until_ready()
+            async with cluster.open_client() as client:
+                tasks = [await client.get(f"/api/v1/tasks/fornax.{name}") for name in ("map", "issue-1")]
+                delivered, waiting = (await client.get("/api/v1/councils/fornax/artifacts"))["submissions"]
+                council = await client.get("/api/v1/councils/draco")
+    finally:
+        cluster.close()
+    assert [(each["result"], each["artifacts"]) for each in (*tasks, delivered)] == [(LONG_TEXT, ARTIFACTS)] * 3
+    assert tasks[1]["reviews"][0]["reason"] == waiting["result"] == council["requested"]["project_brief"] == LONG_TEXT

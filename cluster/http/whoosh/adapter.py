@@ -122,12 +122,14 @@ class AlreadyDoneDecision(NamedTuple):
 
     ``generations`` lists the values from which the request's idempotency key may have been derived earlier. If the same
     request was applied under such a key, it gets its first response again. ``says`` holds the extra fields of the
-    response, and ``asked`` holds the caller's own values that go into the idempotency key.
+    response, and ``asked`` holds the caller's own values that go into the idempotency key. Any other request gets
+    the ``refusal``, if there is one, because it says something that the project lacks.
     """
 
     says: Mapping[str, Any]
     generations: Iterable[IdempotencyGeneration]
     asked: Mapping[str, Any] | None = None
+    refusal: web.Response | None = None
 
 
 RequestDecision = TransitionIntent | AlreadyDoneDecision | web.Response
@@ -149,8 +151,13 @@ async def read_whoosh_request(request: web.Request) -> WhooshRequest:
     """
     arrival.record_arrival(request)
     caller = get_whoosh_caller(request)
-    body = await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
-    return WhooshRequest(caller, WHOOSH_PRINCIPAL_PREFIX + caller.name, body, lenient.parse_json_object(body))
+    if request.app[NODE_APP_KEY].chart.keeps_reports:
+        body = await read_body(request, limits.WHOOSH_BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
+        document = lenient.parse_json_object(body, allows_repeats=False)
+    else:  # nodes of 0.14.0 may still serve
+        body = await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
+        document = lenient.parse_json_object(body)
+    return WhooshRequest(caller, WHOOSH_PRINCIPAL_PREFIX + caller.name, body, document)
 
 
 async def read_agent_request(request: web.Request, named: str = "") -> WhooshRequest:
@@ -298,12 +305,14 @@ def build_already_done_response(
     """Build the response to a request whose effect already exists.
 
     If the same request was applied before, respond with its recorded outcome. If another request had the same effect,
-    just report success.
+    just report success, unless the decision has a refusal.
     """
     generations = tuple(done.generations)
     for asked in (None,) if done.asked is None else (done.asked, None):
         if first := _find_outcome(request, call, project_id, asked, generations):
             return responses.build_whoosh_response(first, done.says, created=False)
+    if done.refusal is not None:
+        return done.refusal
     state_hash = request.app[NODE_APP_KEY].machine.get_state_hash(project_id) or state.EMPTY_PROJECT_STATE_HASH
     return responses.build_ok_response({"success": True, "duplicate": True, "state_hash": state_hash, **done.says})
 

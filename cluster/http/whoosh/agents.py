@@ -5,7 +5,7 @@ expires unless the agent sends something, or passes the leader's health check (p
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
 import msgspec
@@ -25,12 +25,20 @@ from cluster.providers.role_profiles import resolve_role_profile
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX, format_council_address, parse_base_url
 from cluster.security.permissions import Permission
 from swoosh import facts, limits, state
+from swoosh.errors import Malformed
 from swoosh.facts import AgentPresenceFact, AgentReports, StoredFact
 from swoosh.hashing import compute_hex_digest
 from swoosh.hlc import format_timestamp
 from swoosh.outcome import Answer, Code, FactAccepted, Refused, Unavailable
 
 AGENT_FACT_KIND = "agent"
+_NAME_FIELDS = ("agent_name", "name", "display_name")
+_CAPABILITY_FIELDS = ("capabilities", "skills", "expertise")
+_ENDPOINT_FIELDS = ("endpoint", "url", "http_endpoint", "address")
+_MULTIADDR_FIELDS = ("multiaddrs", "addresses")
+_TRANSPORT_FIELDS = ("transport", "transport_preference")
+_CERTIFICATE_FIELDS = ("certificate_hash", "cert_hash")
+_STATUS_FIELDS = ("status", "state")
 
 AgentFactBuilder = Callable[[StoredFact | None], dict[str, Any]]
 """Builds the new content of an agent's fact from the fact that is currently stored."""
@@ -51,6 +59,8 @@ async def post_agent_registration(request: web.Request) -> web.Response:
     Respond with 201 if the agent is new, and with 200 if it was already registered.
     """
     call = await adapter.read_agent_request(request)
+    if request.app[NODE_APP_KEY].chart.keeps_reports:  # 0.14.0 leaves such values out
+        check_registration_types(call.document)
     return await _store_report_and_respond(request, call, lambda _: build_registration_fact(call), is_registration=True)
 
 
@@ -58,7 +68,9 @@ async def post_agent_registration(request: web.Request) -> web.Response:
 async def post_agent_status(request: web.Request) -> web.Response:
     """Record that the agent is alive, and store its status as one word."""
     call = await adapter.read_agent_request(request, request.match_info["id"])
-    status = lenient.get_first_text_field(call.document, "status", "state", max_chars=limits.NAME_CHARS_MAX)
+    if request.app[NODE_APP_KEY].chart.keeps_reports:  # 0.14.0 leaves such a value out
+        lenient.check_text_field(call.document, *_STATUS_FIELDS)
+    status = lenient.get_first_text_field(call.document, *_STATUS_FIELDS, max_chars=limits.NAME_CHARS_MAX)
 
     def content(held: StoredFact | None) -> dict[str, Any]:
         if held is None:
@@ -164,6 +176,15 @@ def has_fresh_agent_fact(node: Node, call: WhooshRequest) -> bool:
     )
 
 
+def check_endpoint_field(node: Node, call: WhooshRequest) -> None:
+    """Raise ``Malformed`` if nodes check agents' health, and cannot use the request's field `endpoint` for that."""
+    if node.config.whoosh.discover and call.document.get("endpoint") and not _extract_endpoint_field(node, call):
+        raise Malformed(
+            f"endpoint: expected an address such as http://host:8080, of at most {limits.ADDRESS_CHARS_MAX} "
+            "characters, and without a secret or a query; correct it, or leave it out"
+        )
+
+
 def _extract_endpoint_field(node: Node, call: WhooshRequest) -> dict[str, str]:
     """Return the request's field `endpoint` as a dict to merge into the agent's fact.
 
@@ -211,6 +232,14 @@ async def _submit_agent_fact(
     return previous_fact, answer
 
 
+def check_registration_types(said: Mapping[str, Any]) -> None:
+    """Raise ``Malformed`` if a value of a registration would be left out because of its type."""
+    for names in (_NAME_FIELDS, _ENDPOINT_FIELDS, _TRANSPORT_FIELDS, _CERTIFICATE_FIELDS, _STATUS_FIELDS):
+        lenient.check_text_field(said, *names)
+    for names in (_CAPABILITY_FIELDS, _MULTIADDR_FIELDS):
+        lenient.check_text_list_field(said, *names)
+
+
 def build_registration_fact(call: WhooshRequest) -> dict[str, Any]:
     """Build the content of the `agent` fact for a registration."""
     fields = call.document
@@ -219,20 +248,15 @@ def build_registration_fact(call: WhooshRequest) -> dict[str, Any]:
     capabilities_max = limits.AGENT_CAPABILITIES_MAX
     addresses_max = limits.AGENT_ADDRESSES_MAX
     agent = AgentPresenceFact(
-        name=lenient.get_first_text_field(fields, "agent_name", "name", "display_name", max_chars=name_chars_max)
-        or call.agent_id,
+        name=lenient.get_first_text_field(fields, *_NAME_FIELDS, max_chars=name_chars_max) or call.agent_id,
         capabilities=lenient.get_text_list_field(
-            fields, "capabilities", "skills", "expertise", max_count=capabilities_max, max_chars=name_chars_max
+            fields, *_CAPABILITY_FIELDS, max_count=capabilities_max, max_chars=name_chars_max
         ),
-        endpoint=lenient.get_first_text_field(fields, "endpoint", "url", "http_endpoint", "address", max_chars=address),
-        multiaddrs=lenient.get_text_list_field(
-            fields, "multiaddrs", "addresses", max_count=addresses_max, max_chars=address
-        ),
-        transport=lenient.get_first_text_field(fields, "transport", "transport_preference", max_chars=name_chars_max),
-        certificate_hash=lenient.get_first_text_field(
-            fields, "certificate_hash", "cert_hash", max_chars=name_chars_max
-        ),
-        status=lenient.get_first_text_field(fields, "status", "state", max_chars=name_chars_max),
+        endpoint=lenient.get_first_text_field(fields, *_ENDPOINT_FIELDS, max_chars=address),
+        multiaddrs=lenient.get_text_list_field(fields, *_MULTIADDR_FIELDS, max_count=addresses_max, max_chars=address),
+        transport=lenient.get_first_text_field(fields, *_TRANSPORT_FIELDS, max_chars=name_chars_max),
+        certificate_hash=lenient.get_first_text_field(fields, *_CERTIFICATE_FIELDS, max_chars=name_chars_max),
+        status=lenient.get_first_text_field(fields, *_STATUS_FIELDS, max_chars=name_chars_max),
     )
     return _drop_reports(_convert_to_body(agent))
 

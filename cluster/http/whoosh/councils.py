@@ -6,7 +6,7 @@ asks agents to claim roles, and the cluster's members vote (cluster/node/automat
 holds the profile of the claimed role.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import product
 from typing import Any, NamedTuple
 
@@ -16,7 +16,7 @@ from cluster.common import derived_ids, lenient
 from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
-from cluster.http.whoosh import adapter, agents, descriptions, reading
+from cluster.http.whoosh import adapter, agents, descriptions, reading, report_views
 from cluster.http.whoosh.adapter import (
     AlreadyDoneDecision,
     IdempotencyGeneration,
@@ -25,6 +25,8 @@ from cluster.http.whoosh.adapter import (
     WhooshRequest,
 )
 from cluster.http.whoosh.lateness import ClaimOfRole, RequestForCouncil
+from cluster.http.whoosh.redaction import TextRedactor
+from cluster.http.whoosh.results import ReportedContent
 from cluster.node.automatic_votes import build_council_inputs, build_formation_inputs
 from cluster.node.node import Node
 from cluster.providers.role_profiles import RoleProfile, resolve_role_profile, sort_brief_owner_first
@@ -33,16 +35,34 @@ from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
+from swoosh.member_submissions import list_waiting_submissions
 from swoosh.outcome import Code, Refused
 from swoosh.regions.council import list_claimable_roles
+from swoosh.reports import StepReport
 from swoosh.settings import TASKS_ON_BOARD
-from swoosh.state import Council, CouncilRoleDescription, Formation, Project, ProjectOutline, ProjectRegions, as_project
+from swoosh.state import (
+    Council,
+    CouncilRoleDescription,
+    Formation,
+    MemberSubmission,
+    MetaRegion,
+    Project,
+    ProjectOutline,
+    ProjectRegions,
+    SlurpSubmission,
+    as_project,
+)
 
 LOAD_SECONDS = 5.0
 LOOK_SECONDS = 0.05
 GENERATIONS_SEARCHED_MAX = 8
 """A late claim's first result is looked for in so many elections, and so many releases in each."""
 _ROLE_LIST_FIELDS = ("core_roles", "roles", "planned_roles")
+_NAME_FIELDS = ("project_name", "name")
+_BRIEF_FIELDS = ("project_brief", "brief", "description")
+_REPOSITORY_FIELDS = ("repository", "repository_url", "repo_url")
+_OTHER_PURPOSE_WARNING = "the project keeps its brief and repository; its council shows yours as `requested`"
+_ROLE_FILE_LEFT_OUT_WARNING = "the role file adds nothing to the roles' descriptions, because they would not fit"
 
 
 class CouncilRequest(NamedTuple):
@@ -50,7 +70,7 @@ class CouncilRequest(NamedTuple):
     (milliseconds since 1970).
 
     `expired` holds a reason for refusal if that deadline has passed, so that no agent would be asked. `warnings` name
-    the values of the request that are not stored.
+    the values that are not stored as they were sent.
     """
 
     brief: str
@@ -74,7 +94,7 @@ async def post_council_formation_request(request: web.Request) -> web.Response:
     )
     wanted = parse_council_with_descriptions(node, project_id, fields)
     return await adapter.propose_and_respond(
-        request, call, project_id, lambda project: _decide_election_opening(node, project, wanted)
+        request, call, project_id, lambda project: _decide_election_opening(node, project, wanted, fields)
     )
 
 
@@ -82,18 +102,41 @@ def parse_council_with_descriptions(node: Node, project_id: str, said: Mapping[s
     """Parse the requested council from a body, including the project's name and the descriptions of its roles.
 
     Raises:
-        Malformed: `parse_council_request` refuses the body.
+        Malformed: `parse_council_request` refuses the body, or a value cannot be kept.
     """
     wanted = parse_council_request(node.config.whoosh, node.signer.now_ms, said)
-    listed = (
+    objects = (
         *lenient.get_object_list_field(said, "core_roles", "roles"),
         *lenient.get_object_list_field(said, "optional_roles"),
     )
-    roles = {
-        role: descriptions.parse_role_description(role, each) for each in listed if (role := _read_role_name(each))
-    }
-    name = lenient.get_first_text_field(said, "project_name", "name")
-    return add_name_and_role_descriptions(node, wanted, "" if name == project_id else name, roles)
+    listed = [(role, each) for each in objects if (role := _read_role_name(each))]
+    name = lenient.get_first_text_field(said, *_NAME_FIELDS)
+    name = "" if name == project_id else name
+    if not node.chart.keeps_reports:  # nodes of 0.14.0 may still serve, which leave out what does not fit
+        roles = {role: descriptions.parse_role_description(role, each) for role, each in listed}
+        return add_name_and_role_descriptions(node, wanted, name, roles)
+    check_council_request_types(said)
+    scanner = node.secret_check.scanner
+    redactor = TextRedactor(scanner)
+    name = redactor.protect_text("project_name", name)
+    descriptions.require_length("project_name", name)
+    roles = descriptions.parse_whole_descriptions(listed, redactor)
+    wanted = add_name_and_role_descriptions(node, wanted, name, roles)
+    if not descriptions.has_all_values(wanted.formation, roles.values()):  # the role file's values took their room
+        formation, _ = descriptions.add_storable_descriptions(wanted.formation, name, tuple(roles.values()), scanner)
+        wanted = wanted._replace(formation=formation, warnings=(_ROLE_FILE_LEFT_OUT_WARNING,))
+    return wanted._replace(warnings=(*redactor.warnings, *wanted.warnings))
+
+
+def check_council_request_types(said: Mapping[str, Any]) -> None:
+    """Raise ``Malformed`` if a value of a request for a council would be left out because of its form."""
+    for names in (_NAME_FIELDS, _BRIEF_FIELDS, _REPOSITORY_FIELDS, ("formation_deadline",)):
+        lenient.check_text_field(said, *names)
+    for field in (next(filter(said.get, _ROLE_LIST_FIELDS), ""), "optional_roles"):
+        roles = said.get(field) or []
+        for role in roles if isinstance(roles, list) else [roles]:
+            if not isinstance(role, str) and not (isinstance(role, dict) and _read_role_name(role)):
+                raise Malformed(f"{field}: expected each role as a name, or as an object with a role_name")
 
 
 def add_name_and_role_descriptions(
@@ -149,13 +192,9 @@ def parse_council_request(whoosh: WhooshSettings, now_ms: int, said: Mapping[str
         if until_ms > now_ms
         else f"formation_deadline: {format_timestamp(until_ms)} is over, so no agent would be asked"
     )
-    brief = lenient.get_first_text_field(
-        said, "project_brief", "brief", "description", max_chars=limits.BRIEF_CHARS_MAX
-    )
-    name = lenient.get_first_text_field(said, "project_name", "name")
-    where = lenient.get_first_text_field(
-        said, "repository", "repository_url", "repo_url", max_chars=limits.ADDRESS_CHARS_MAX
-    )
+    brief = lenient.get_first_text_field(said, *_BRIEF_FIELDS, max_chars=limits.BRIEF_CHARS_MAX)
+    name = lenient.get_first_text_field(said, *_NAME_FIELDS)
+    where = lenient.get_first_text_field(said, *_REPOSITORY_FIELDS, max_chars=limits.ADDRESS_CHARS_MAX)
     return CouncilRequest(brief or name, where, roles, Formation(tuple(sorted(optional)), until_ms), expired)
 
 
@@ -174,7 +213,9 @@ def _read_role_name(role: Mapping[str, Any]) -> str:
     return name
 
 
-def _decide_election_opening(node: Node, project: Project, wanted: CouncilRequest) -> TransitionIntent | web.Response:
+def _decide_election_opening(
+    node: Node, project: Project, wanted: CouncilRequest, said: Mapping[str, Any]
+) -> TransitionIntent | web.Response:
     """Return the transition that opens an election for the requested council.
 
     Return a 409 response if the project has electors of its own.
@@ -192,8 +233,9 @@ def _decide_election_opening(node: Node, project: Project, wanted: CouncilReques
         return responses.build_conflict_response(
             f"{project.id} has electors of its own, and the nodes would replace them", help=do
         )
-    inputs = build_council_inputs(node.machine.registry, wanted.roles, wanted.formation)
-    says = _build_council_response_fields(project.id, wanted)
+    purpose = _report_other_purpose(node, regions.meta, wanted, said)
+    inputs = build_council_inputs(node.machine.registry, wanted.roles, wanted.formation) | purpose.report_input
+    says = _build_council_response_fields(project.id, wanted._replace(warnings=(*wanted.warnings, *purpose.warnings)))
     asked = _select_idempotency_key_values(project.id, wanted)
     return TransitionIntent(
         "COUNCIL_PROFILES_LOADED",
@@ -206,6 +248,23 @@ def _decide_election_opening(node: Node, project: Project, wanted: CouncilReques
         ordered_as=RequestForCouncil(regions.council, adapter.read_record_time_ms(node, project.id, 1)),
         copies=[(each,) for each in _list_recent_elections(regions.council)],
     )
+
+
+def _report_other_purpose(
+    node: Node, meta: MetaRegion, wanted: CouncilRequest, said: Mapping[str, Any]
+) -> ReportedContent:
+    """Return a report with the request's brief and repository, if those are not the ones of the existing project.
+
+    An election changes neither, so they are only kept for readers.
+    """
+    brief = lenient.get_first_text_field(said, *_BRIEF_FIELDS)
+    is_same = brief in ("", meta.brief) and wanted.repository in ("", meta.repository)
+    if is_same or not node.chart.keeps_reports:  # 0.14.0 drops them
+        return ReportedContent("")
+    redactor = TextRedactor(node.secret_check.scanner)
+    repository = redactor.protect_text("repository", wanted.repository)
+    report = StepReport(redactor.protect_text("project_brief", brief), details={"repository": repository})
+    return ReportedContent("", warnings=(_OTHER_PURPOSE_WARNING, *redactor.warnings), report=report)
 
 
 def _list_elections_of_present_roles(council: Council, wanted: CouncilRequest) -> Iterable[int]:
@@ -278,6 +337,8 @@ async def post_role_claim(request: web.Request) -> web.Response:
     if not role:
         raise Malformed("role_name: name the role to claim")
     node = request.app[NODE_APP_KEY]
+    if node.chart.keeps_reports:  # 0.14.0 leaves such a value out
+        agents.check_endpoint_field(node, call)
     project_id = derived_ids.derive_project_id(request.match_info["id"])
     if (failed := await agents.record_agent_activity(request, call)) is not None:
         return failed
@@ -387,7 +448,16 @@ def _build_role_claim_response_fields(
 @reading.require_token_and_consistency
 async def get_council(request: web.Request) -> web.Response:
     """Respond with the status of a council and its members."""
-    return await reading.serve_project_view(request, build_council_view, "council")
+    return await reading.serve_project_view(request, _build_council_view_with_request, "council")
+
+
+def _build_council_view_with_request(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
+    """Describe a council, with the brief and the repository of its latest request if those are not the project's."""
+    view = build_council_view(node, project_id, regions)
+    latest = regions.council.request
+    if latest and (report := report_views.read_report(node, project_id, latest.report)):
+        view["requested"] = {"project_brief": report.text, "repository": report.details.get("repository", "")}
+    return view
 
 
 def build_council_view(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
@@ -449,15 +519,34 @@ def _build_role_row(
 @reading.require_token_and_consistency
 async def get_council_artifacts(request: web.Request) -> web.Response:
     """Respond with a council's results, which are its submissions and the evidence of its completed tasks."""
-    return await reading.serve_project_view(request, build_artifacts_view, "council")
+    return await reading.serve_project_view(
+        request, build_artifacts_view, "council", ("submissions", _read_submissions)
+    )
 
 
 def build_artifacts_view(_: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:
-    """List references to a council's results. The results themselves are stored elsewhere."""
+    """List references to a council's results."""
     return {
         "council_id": project_id,
         "artifacts": [*_list_completed_task_references(regions), *_list_submitted_artifacts(regions)],
     }
+
+
+def _read_submissions(node: Node, project_id: str, regions: ProjectRegions) -> Iterator[dict[str, Any]]:
+    """Yield the members' submissions as they were sent: the latest that are delivered, and then those that wait."""
+    submissions: list[SlurpSubmission | MemberSubmission] = [*regions.execution.submissions]
+    submissions += list_waiting_submissions(regions.execution)
+    for submission in submissions:
+        status, text = (
+            ("accepted", submission.result) if isinstance(submission, MemberSubmission) else ("submitted", "")
+        )
+        report = report_views.read_report(node, project_id, submission.report) or StepReport(text, submission.artifacts)
+        yield {
+            "agent_id": reading.format_agent_name(submission.submitter),
+            "status": status,
+            "result": report.text or None,
+            **report_views.build_artifact_fields(report),
+        }
 
 
 def _list_completed_task_references(regions: ProjectRegions) -> Iterable[dict[str, Any]]:

@@ -1,18 +1,14 @@
 """Serves WHOOSH's routes that create, list and read projects."""
 
-from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-import msgspec
 from aiohttp import web
 
 from cluster.common import derived_ids, lenient
-from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.project_status import STATUS_READER
 from cluster.http.request import NODE_APP_KEY
-from cluster.http.state import build_whole_or_streamed_body
-from cluster.http.whoosh import adapter, arrival, councils, reading
+from cluster.http.whoosh import adapter, arrival, councils, reading, report_views
 from cluster.http.whoosh.adapter import TransitionIntent
 from cluster.http.whoosh.councils import CouncilRequest
 from cluster.node.node import Node
@@ -66,18 +62,7 @@ async def get_projects(request: web.Request) -> web.Response:
         if (project := await request.app[STATUS_READER].read(name)) is not None:
             regions = as_project(project.regions)
             shown.append(build_project_view(node, name, regions) | reading.build_project_status(node, name, regions))
-    return responses.build_encoded_json_response(
-        build_whole_or_streamed_body(node.clock, _encode_project_list(shown, counts))
-    )
-
-
-def _encode_project_list(shown: Iterable[Mapping[str, Any]], counts: Mapping[str, int]) -> Iterator[bytes]:
-    """Encode the list of projects in chunks, since briefs may be long."""
-    yield msgspec.json.encode(counts)[:-1] + b',"projects":['
-    for position, view in enumerate(shown):
-        separator = b"," if position > 0 else b""
-        yield separator + msgspec.json.encode(view)
-    yield b"]}"
+    return report_views.build_list_response(node, counts, "projects", shown)
 
 
 @reading.require_token_and_consistency

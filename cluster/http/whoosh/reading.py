@@ -1,6 +1,6 @@
 """Helps WHOOSH's read routes to find a project, to paginate, and to name agents."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import wraps
 from typing import Any
 
@@ -17,6 +17,7 @@ from cluster.http.request import (
     parse_int_parameter,
     wait_for_requested_consistency,
 )
+from cluster.http.whoosh import report_views
 from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
@@ -32,6 +33,7 @@ PAGE_MAX = 500
 PROJECT_INDEX = web.AppKey("project_index", ProjectIndex)
 
 ProjectViewBuilder = Callable[[Node, str, ProjectRegions], dict[str, Any]]
+RowsBuilder = Callable[[Node, str, ProjectRegions], Iterable[dict[str, Any]]]
 
 
 def require_token_and_consistency(handler: Handler) -> Handler:
@@ -48,10 +50,13 @@ def require_token_and_consistency(handler: Handler) -> Handler:
     return read
 
 
-async def serve_project_view(request: web.Request, view: ProjectViewBuilder, what: str) -> web.Response:
+async def serve_project_view(
+    request: web.Request, view: ProjectViewBuilder, what: str, long_list: tuple[str, RowsBuilder] | None = None
+) -> web.Response:
     """Respond with the project that the path names, in the format that `view` builds.
 
-    `what` is the noun, such as "council", that a 404 response uses for the missing object.
+    `what` is the noun, such as "council", that a 404 response uses for the missing object. `long_list` names a
+    further field, whose rows are built while they are sent.
     """
     node = request.app[NODE_APP_KEY]
     named = request.match_info["id"]
@@ -61,7 +66,11 @@ async def serve_project_view(request: web.Request, view: ProjectViewBuilder, wha
     get_request_context(request).project = project.id
     assert isinstance(project.regions, ProjectRegions)
     shown = view(node, project.id, project.regions) | build_project_status(node, project.id, project.regions)
-    return responses.build_ok_response({**shown, "state_hash": project.state_hash})
+    shown["state_hash"] = project.state_hash
+    if long_list is None:
+        return responses.build_ok_response(shown)
+    name, build_rows = long_list
+    return report_views.build_list_response(node, shown, name, build_rows(node, project.id, project.regions))
 
 
 def build_project_status(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:

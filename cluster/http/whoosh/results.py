@@ -1,71 +1,184 @@
-"""Parses the result in the body of `POST /api/v1/tasks/{id}/complete`.
+"""Parses what an agent reports: a result with its artifacts, or the reason for a failure or a verdict.
 
-Nothing here refuses a request. A warning names each value that cannot be stored as it was sent.
+All of it is kept, or the request is refused. What does not fit into the state goes into a report (swoosh/reports.py).
 """
 
 import json
-import re
-from collections.abc import Mapping
+import unicodedata
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
+
+import msgspec
 
 from cluster.common import lenient
 from cluster.common.received_text import sanitize_text
 from cluster.http.whoosh.outcomes import ReportedTaskOutcome
-from cluster.shhh.report import select_quarantining_findings
+from cluster.http.whoosh.redaction import TextRedactor
 from cluster.shhh.scanner import Scanner
-from swoosh import limits
-from swoosh.hashing import digest
+from swoosh import limits, reports
+from swoosh.errors import Malformed
+from swoosh.hashing import HASH_PREFIX, digest
+from swoosh.outcome import Code
+from swoosh.reports import JsonArtifact, StepReport
+from swoosh.state import ReportReference
 
-_RESULT = ("result", "summary", "output")
-_REASON = ("error", "reason", "message")
-_ARTIFACT_FIELDS = ("artifacts", "ucxl_address", "evidence")
+RESULT_FIELDS = ("result", "summary", "output")
+REASON_FIELDS = ("error", "reason", "message")
+ARTIFACT_FIELDS = ("artifacts", "ucxl_address", "evidence")
+REVIEW_FIELDS = ("reason", "comment")
+EXCERPT_CHARS = 2_000
+"""The state has this many characters of a text that is too long for it."""
+UNKNOWN_FIELDS_WARNING = "result: missing, so the unknown fields count as the result; send result or artifacts"
 _ENVELOPE_FIELDS = frozenset(
     {"agent_id", "agent", "id", "agent_name", "task_id", "status", "success", "error"}
     | {"version", "schema_version", "request_id"}
 )
-_SECRET_FOUND_WARNING = "only its hash is kept, because it seems to contain a secret; change that secret"
-_ESCAPE_PATTERN = re.compile(r"\\+(?:u001b\[[0-9;?]*[A-Za-z]|u[0-9a-f]{4}|[bfnrt])?")
-"""Matches an escaped character in JSON, or a terminal's control sequence."""
+_EXCERPT_HASH_DIGITS = 12
 
 
-class ReportedTaskResult(NamedTuple):
-    """Holds the result that an agent reports for a task.
+class ReportedContent(NamedTuple):
+    """Holds what an agent reports, in the form in which it is proposed.
 
-    ``text`` is the result's text, or the reason why the agent has no result. If that text cannot be stored, ``text``
-    holds only its hash.
+    ``text`` is the result or the reason for the state, which is an excerpt if it is long. ``evidence`` is a short
+    reference to a result. ``report`` has everything, and is None if those two say it all.
     """
 
-    ending: ReportedTaskOutcome
     text: str
-    evidence: str
-    warnings: tuple[str, ...]
+    evidence: str = ""
+    warnings: tuple[str, ...] = ()
+    report: StepReport | None = None
+
+    @property
+    def report_input(self) -> dict[str, Any]:
+        """Return the report as inputs of a proposal, which are empty if there is none."""
+        return {reports.REPORT_INPUT: msgspec.to_builtins(self.report)} if self.report else {}
+
+    def is_stored_as(self, text: str, reference: ReportReference | msgspec.UnsetType) -> bool:
+        """Return whether the state's ``text`` and ``reference`` already hold all of this content."""
+        if self.report is None:
+            return self.text in ("", text)
+        return isinstance(reference, ReportReference) and reference.hash == _hash_report(self.report)
 
 
-def parse_task_result(said: Mapping[str, Any], how: ReportedTaskOutcome, scanner: Scanner) -> ReportedTaskResult:
-    """Parse the task result that an agent reports in the request body ``said``, for work that has ended as ``how``.
+def parse_task_result(
+    said: Mapping[str, Any],
+    how: ReportedTaskOutcome,
+    scanner: Scanner,
+    *,
+    needs_report: bool = False,
+    artifact_fields: tuple[str, ...] = ARTIFACT_FIELDS,
+) -> ReportedContent:
+    """Parse the result in the request body ``said``, for work that has ended as ``how``.
 
-    Replace a value that cannot be stored with its hash, and add a warning.
+    ``needs_report`` says that the state has no place for the text.
+
+    Raises:
+        Malformed: it exceeds a limit, which the reason names.
     """
-    reference = choose_result_reference(said)
-    warnings = []
-    if how is ReportedTaskOutcome.COMPLETED and said.get("error"):
-        warnings.append('error: not kept, because the task counts as completed; for a failure, send "status": "failed"')
-    if how is ReportedTaskOutcome.COMPLETED and (unknown := _select_unknown_result_fields(said)):
-        warnings.append("result: missing, so the unknown fields count as the result; send result or artifacts")
-        said = {**said, "result": unknown}
-    field, text = _find_first_text_field(
-        said, _RESULT if how is ReportedTaskOutcome.COMPLETED else (*_REASON, *_RESULT)
+    is_completed = how is ReportedTaskOutcome.COMPLETED
+    warnings: tuple[str, ...] = ()
+    if is_completed and (unknown := _select_unknown_fields(said, artifact_fields)):
+        warnings = (UNKNOWN_FIELDS_WARNING,)
+        said = {"result": unknown, "error": said.get("error")}
+    redactor = TextRedactor(scanner)
+    fields = _protect_fields(said, (*RESULT_FIELDS, *REASON_FIELDS, *artifact_fields), redactor)
+    addresses = {name: fields[name] for name in ARTIFACT_FIELDS if name in fields}
+    name = _choose_text_field(fields, RESULT_FIELDS if is_completed else (*REASON_FIELDS, *RESULT_FIELDS))
+    listed_in = next((each for each in artifact_fields if each in fields), "")
+    report = StepReport(
+        text=_convert_to_text(fields.pop(name, ""), scanner),
+        artifacts=_list_artifacts(listed_in, fields.pop(listed_in, []), scanner),
+        details={field: _convert_to_text(value, scanner) for field, value in fields.items()},
     )
-    if len(text) > limits.TEXT_CHARS_MAX:
-        warnings.append(f"{field}: only its hash is kept, because it has more than {limits.TEXT_CHARS_MAX} characters")
-        text = _hash_result_text(text)
-    elif text and _contains_secret(scanner, said[field], text):
-        warnings.append(f"{field}: {_SECRET_FOUND_WARNING}")
-        text = _hash_result_text(text)
-    if select_quarantining_findings(scanner.scan(reference)):
-        warnings.append(f"artifacts: {_SECRET_FOUND_WARNING}")
-        reference = _hash_result_text(reference)
-    return ReportedTaskResult(how, text, reference, tuple(warnings))
+    evidence = scanner.redact_text(choose_result_reference({"result": report.text, **addresses}))
+    implied = list_implied_artifacts(evidence, report.text) if is_completed else []
+    is_plain = not needs_report and not report.details and list(report.artifacts) == implied
+    text, kept = _split_for_state(name or listed_in, report, scanner, is_plain=is_plain)
+    return ReportedContent(text, evidence, (*warnings, *redactor.warnings), kept)
+
+
+def parse_review_reason(said: Mapping[str, Any], scanner: Scanner) -> ReportedContent:
+    """Parse the reason for a verdict. Raise ``Malformed`` if it exceeds the limit."""
+    redactor = TextRedactor(scanner)
+    fields = _protect_fields(said, REVIEW_FIELDS, redactor)
+    name = _choose_text_field(fields, REVIEW_FIELDS)
+    report = StepReport(
+        text=_convert_to_text(fields.pop(name, ""), scanner),
+        details={field: _convert_to_text(value, scanner) for field, value in fields.items()},
+    )
+    text, kept = _split_for_state(name, report, scanner, is_plain=not report.details)
+    return ReportedContent(text, warnings=redactor.warnings, report=kept)
+
+
+def _protect_fields(said: Mapping[str, Any], names: Sequence[str], redactor: TextRedactor) -> dict[str, Any]:
+    """Return those of the named fields that are not empty, with their texts protected."""
+    protected = {name: redactor.protect_value(name, said[name]) for name in names if name in said}
+    return {name: value for name, value in protected.items() if not _is_empty(name, value)}
+
+
+def _is_empty(name: str, value: object) -> bool:
+    if isinstance(value, str):
+        return not value.strip()
+    return value in (None, [], {}) or (value is False and name not in RESULT_FIELDS)
+
+
+def _choose_text_field(fields: Mapping[str, Any], names: Sequence[str]) -> str:
+    """Return the first of ``names`` that holds a text or a number, or else the first that holds anything."""
+    present = [name for name in names if name in fields]
+    return min(present, key=lambda name: isinstance(fields[name], dict | list | bool), default="")
+
+
+def _convert_to_text(value: object, scanner: Scanner) -> str:
+    """Return a protected text as it is, and any other value as JSON."""
+    return value if isinstance(value, str) else scanner.redact_text(_encode_json(value))
+
+
+def _encode_json(value: object) -> str:
+    encoded = json.dumps(value, ensure_ascii=False)
+    # A combining mark after an escape such as \n would be normalised together with the escape's letter.
+    return encoded if unicodedata.is_normalized("NFC", encoded) else json.dumps(value)
+
+
+def _list_artifacts(field: str, value: Any, scanner: Scanner) -> tuple[str | JsonArtifact, ...]:
+    listed = value if isinstance(value, list) else [value]
+    if field == "artifacts" and isinstance(value, str):
+        listed = list(lenient.get_text_list_field({field: value}, field))
+    if len(listed) > limits.ARTIFACTS_MAX:
+        raise Malformed(f"{field}: {len(listed)} are listed; at most {limits.ARTIFACTS_MAX} can be kept")
+    return tuple(each if isinstance(each, str) else JsonArtifact(_convert_to_text(each, scanner)) for each in listed)
+
+
+def _split_for_state(
+    field: str, report: StepReport, scanner: Scanner, *, is_plain: bool
+) -> tuple[str, StepReport | None]:
+    """Return the text for the state, and ``report`` unless that text is enough.
+
+    ``is_plain`` says that the state has everything else. An excerpt names its report, so that different texts
+    have different excerpts.
+    """
+    is_short = len(report.text) <= limits.TEXT_CHARS_MAX
+    if (is_short and is_plain) or report == StepReport():
+        return report.text, None
+    if (size := len(reports.encode(report))) > limits.REPORT_BYTES_MAX:
+        raise Malformed(
+            f"{field or 'result'}: all texts and artifacts together have {size} bytes of UTF-8; at most "
+            f"{limits.REPORT_BYTES_MAX} can be kept, so send a shorter text, with an address for the rest",
+            Code.TOO_LARGE,
+        )
+    if is_short:
+        return report.text, report
+    name = _hash_report(report)[: len(HASH_PREFIX) + _EXCERPT_HASH_DIGITS]
+    notice = f"[This is only the beginning. The task's report {name} has all {len(report.text):,} characters.]"
+    return scanner.redact_text(f"{report.text[:EXCERPT_CHARS]} …\n\n{notice}"), report
+
+
+def _hash_report(report: StepReport) -> str:
+    return reports.compute_report_hash(reports.encode(report))
+
+
+def list_implied_artifacts(reference: str, text: str) -> list[str]:
+    """Return the artifacts of a result without a report: its ``reference``, unless that only stands for its text."""
+    return [] if reference in ("", text, hash_result_text(sanitize_text(text))) else [reference]
 
 
 def choose_result_reference(said: Mapping[str, Any]) -> str:
@@ -74,7 +187,7 @@ def choose_result_reference(said: Mapping[str, Any]) -> str:
     The reference is the first artifact address that is short enough to be stored. If there is no such address, the
     reference is the hash of the result's text or of the first artifact.
     """
-    if unknown := _select_unknown_result_fields(said):
+    if unknown := select_unknown_result_fields(said):
         said = {"result": unknown}
     artifact_objects = lenient.get_object_list_field(said, "artifacts")
     listed = [
@@ -87,24 +200,32 @@ def choose_result_reference(said: Mapping[str, Any]) -> str:
     ]
     given = [each for each in listed if each]
     fitting = (each for each in given if len(each) <= limits.ADDRESS_CHARS_MAX)
-    return next(fitting, None) or _hash_result_text(_find_first_text_field(said, _RESULT)[1] or next(iter(given), ""))
+    return next(fitting, None) or hash_result_text(
+        find_first_text_field(said, RESULT_FIELDS)[1] or next(iter(given), "")
+    )
 
 
-def _select_unknown_result_fields(said: Mapping[str, Any]) -> dict[str, Any]:
+def select_unknown_result_fields(said: Mapping[str, Any]) -> dict[str, Any]:
+    """Return those of the unknown fields from which a reference is derived. Numbers and booleans never were."""
+    unknown = _select_unknown_fields(said, ARTIFACT_FIELDS)
+    return {name: value for name, value in unknown.items() if isinstance(value, str | dict | list)}
+
+
+def _select_unknown_fields(said: Mapping[str, Any], artifact_fields: tuple[str, ...]) -> dict[str, Any]:
     """Return the fields that may hold the result of completed work, if no known field has it.
 
     WHOOSH has not published this request's body, and its agents do not read warnings, so their work would be lost.
     """
-    if any(map(said.get, _RESULT + _ARTIFACT_FIELDS)):
+    if any(not _is_empty(name, said.get(name)) for name in RESULT_FIELDS + artifact_fields):
         return {}
     return {
         name: value
         for name, value in sorted(said.items())
-        if name not in _ENVELOPE_FIELDS and value and isinstance(value, str | dict | list)
+        if name not in _ENVELOPE_FIELDS and value not in (None, "", [], {})
     }
 
 
-def _find_first_text_field(said: Mapping[str, Any], fields: tuple[str, ...]) -> tuple[str, str]:
+def find_first_text_field(said: Mapping[str, Any], fields: tuple[str, ...]) -> tuple[str, str]:
     """Return the name and the value of the first of ``fields`` that holds a text in the request body ``said``.
 
     If no field holds a text, use the first field that holds an object or a list, encoded as JSON.
@@ -118,18 +239,6 @@ def _find_first_text_field(said: Mapping[str, Any], fields: tuple[str, ...]) -> 
     return fields[0], ""
 
 
-def _contains_secret(scanner: Scanner, sent: object, kept: str) -> bool:
-    """Return whether a reported value seems to contain a secret.
-
-    ``sent`` is the value as it was received, and ``kept`` is the text that would be stored.
-
-    A result is often a program's output. Removing or escaping its control characters and colours can join a token to
-    the letter before it, and the scanner then misses the token. So the value is also scanned with spaces in place of
-    those characters.
-    """
-    spaced, escapes = _ESCAPE_PATTERN.subn(" ", json.dumps(sent))
-    return bool(scanner.scan(kept) or (escapes and scanner.scan(spaced)))
-
-
-def _hash_result_text(text: str) -> str:
+def hash_result_text(text: str) -> str:
+    """Return the hash that serves as the reference to a result without an artifact."""
     return digest("legacy-result", text)

@@ -9,12 +9,13 @@ from functools import partial
 from typing import Any
 
 from aiohttp import web
+from msgspec import UnsetType
 
 from cluster.common import derived_ids, lenient
 from cluster.http import responses, watch
 from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY
-from cluster.http.whoosh import adapter, agents, councils, reading, results
+from cluster.http.whoosh import adapter, agents, councils, reading, results, results_until_12
 from cluster.http.whoosh.adapter import (
     AlreadyDoneDecision,
     IdempotencyGeneration,
@@ -23,6 +24,7 @@ from cluster.http.whoosh.adapter import (
     WhooshRequest,
 )
 from cluster.http.whoosh.outcomes import ReportedTaskOutcome
+from cluster.http.whoosh.results import ReportedContent
 from cluster.node.node import Node
 from cluster.security.permissions import Permission
 from swoosh import limits
@@ -31,9 +33,10 @@ from swoosh.hashing import digest
 from swoosh.hlc import HLC, format_timestamp
 from swoosh.member_submissions import list_held_roles, list_waiting_submissions
 from swoosh.outcome import Code
-from swoosh.state import Project, ProjectRegions
+from swoosh.state import Project, ProjectRegions, ReportReference
 
 RECEIVED_TRANSITION = "EXECUTION_SUBMISSION_RECEIVED"
+_ARTIFACT_FIELDS = ("artifacts", "hash", "cid", "ucxl_address", "evidence")
 PING_INTERVAL_SECONDS = 15.0
 """The node pings a reader's WebSocket at this interval, and the reader has half of the interval to answer."""
 
@@ -80,11 +83,13 @@ async def post_team_submission(request: web.Request) -> web.Response:
     In REVERB, propose EXECUTION_SUBMITTED. At any other time, propose EXECUTION_SUBMISSION_RECEIVED to keep it.
     """
     call = await adapter.read_agent_request(request)
+    node = request.app[NODE_APP_KEY]
     artifact_hashes = parse_artifact_hashes(call.document)
+    result = _parse_submitted_result(node, call.document, artifact_hashes)
     project_id = derived_ids.derive_project_id(request.match_info["id"])
     if (failed := await agents.record_agent_activity(request, call)) is not None:
         return failed
-    decide = partial(_decide_team_submission, request.app[NODE_APP_KEY], call, artifact_hashes)
+    decide = partial(_decide_team_submission, node, call, artifact_hashes, result)
     propose = partial(adapter.propose_and_respond, request, call, project_id)
     response = await propose(partial(decide, may_submit=True), is_current=True)
     if response.get(responses.REFUSAL_CODE_KEY) in (Code.WRONG_PHASE, Code.GUARD_REJECTED, Code.RECOVERING):
@@ -110,13 +115,28 @@ def parse_artifact_hashes(said: Mapping[str, Any]) -> list[str]:
     if not listed:
         raise Malformed("artifacts: list the results by hash or address, or give a ucxl_address")
     hashes = list(dict.fromkeys(map(derived_ids.derive_artifact_hash, listed)))
-    if len(hashes) > limits.EVIDENCE_MAX:
-        raise Malformed(f"artifacts: {len(hashes)} are listed; at most {limits.EVIDENCE_MAX} can be kept")
+    _check_artifact_count(hashes, limits.ARTIFACTS_MAX)
     return hashes
 
 
+def _check_artifact_count(hashes: list[str], most: int) -> None:
+    if len(hashes) > most:
+        raise Malformed(f"artifacts: {len(hashes)} are listed; at most {most} can be kept")
+
+
+def _parse_submitted_result(node: Node, said: Mapping[str, Any], hashes: list[str]) -> ReportedContent:
+    """Parse a submission's text and artifacts. They need a report, because the state keeps only hashes for long."""
+    scanner = node.secret_check.scanner
+    if not node.chart.keeps_reports:  # nodes of 0.14.0 may still serve
+        _check_artifact_count(hashes, limits.EVIDENCE_MAX)
+        return results_until_12.parse_task_result(said, ReportedTaskOutcome.COMPLETED, scanner)
+    return results.parse_task_result(
+        said, ReportedTaskOutcome.COMPLETED, scanner, needs_report=True, artifact_fields=_ARTIFACT_FIELDS
+    )
+
+
 def _decide_team_submission(
-    node: Node, call: WhooshRequest, made: list[str], project: Project, *, may_submit: bool
+    node: Node, call: WhooshRequest, made: list[str], result: ReportedContent, project: Project, *, may_submit: bool
 ) -> RequestDecision:
     regions = project.regions
     if not isinstance(regions, ProjectRegions) or regions.meta.phase == "ABSENT":
@@ -125,13 +145,22 @@ def _decide_team_submission(
     plan = regions.execution.plan
     plan_hash = digest("legacy-plan", "none") if plan is None else plan.plan_hash
     says = {"team_id": project.id, "status": "submitted", "artifacts": made}
+    warnings = adapter.build_warnings_field(result.warnings)
+    kept = {**says, "status": "accepted", **warnings}
+    if result.report:
+        says |= warnings
     generation = (plan_hash, execution.active_window_id)
     asked = {"artifacts": made}
     earlier = [(each,) for each in adapter.list_recent_epochs(project, "Execution")]
     copies: list[IdempotencyGeneration] = [(each.plan_hash, each.window_id) for each in reversed(execution.submissions)]
     copies += earlier
     submit = TransitionIntent(
-        "EXECUTION_SUBMITTED", {"plan_hash": plan_hash, **asked}, generation, says=says, asked=asked, copies=copies
+        "EXECUTION_SUBMITTED",
+        {"plan_hash": plan_hash, **asked, **result.report_input},
+        generation,
+        says=says,
+        asked=asked,
+        copies=copies,
     )
     if not list_held_roles(regions.council, call.principal):
         reason = f"agent {call.agent_id} is not in team {project.id}; submit the results for its own team"
@@ -141,16 +170,30 @@ def _decide_team_submission(
         if (each.submitter, each.artifacts) == same and (
             plan is None or (each.plan_hash, each.window_id) == generation
         ):
-            return AlreadyDoneDecision(says, [(each.plan_hash, each.window_id), *earlier], asked)
-    result = results.parse_task_result(call.document, ReportedTaskOutcome.COMPLETED, node.secret_check.scanner)
-    kept = {**says, "status": "accepted", **adapter.build_warnings_field(result.warnings)}
-    if any((each.submitter, each.artifacts) == same for each in list_waiting_submissions(execution)):
-        return AlreadyDoneDecision(kept, earlier, asked)
+            refusal = _find_changed_result_refusal(result, each.report)
+            return AlreadyDoneDecision(says, [(each.plan_hash, each.window_id), *earlier], asked, refusal)
+    for waiting in list_waiting_submissions(execution):
+        if (waiting.submitter, waiting.artifacts) == same:
+            return AlreadyDoneDecision(kept, earlier, asked, _find_changed_result_refusal(result, waiting.report))
     if may_submit and execution.phase == "REVERB":
         return submit
-    inputs = {**asked, "evidence": result.evidence, "result": result.text}
+    inputs = {**asked, "evidence": result.evidence, "result": result.text, **result.report_input}
     epoch = regions.epoch.get("Execution", 0)
     return TransitionIntent(RECEIVED_TRANSITION, inputs, (epoch,), says=kept, asked=asked, copies=copies)
+
+
+def _find_changed_result_refusal(result: ReportedContent, stored: ReportReference | UnsetType) -> web.Response | None:
+    """Refuse a result whose artifacts were already submitted with the report ``stored``, if it says something new."""
+    report = result.report
+    if report is None or result.is_stored_as("", stored):
+        return None
+    if not report.text and not report.details and all(isinstance(each, str) for each in report.artifacts):
+        return None
+    return responses.build_conflict_response(
+        "you have already submitted these artifacts, with another text",
+        retryable=False,
+        help="To submit a new result, list a new artifact.",
+    )
 
 
 # --- activity ---------------------------------------------------------------------------------------------------------

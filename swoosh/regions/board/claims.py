@@ -152,5 +152,7 @@ def another_try_left(c: Context[FailedTry]) -> Verdict:
 def count_failed_try(c: Context[FailedTry]) -> Mapping[str, Any]:
     """Count a failed attempt at the task, and record its reason. The agent keeps its claim."""
     task = get_proposal_task(c)
-    failed = replace(task, failures=task.failures + 1, reasons=append_reopen_reason(task, c.inputs.reason))
+    failed = replace(
+        task, failures=task.failures + 1, reasons=append_reopen_reason(task, c.inputs.reason), reason_report=UNSET
+    )
     return {"tasks": store_proposal_task(c, failed)}

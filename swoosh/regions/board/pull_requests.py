@@ -355,6 +355,7 @@ def _mark_task_stuck_after_pull_ended(c: Context[PullRequestClosure], pull_state
         stopping.mark_task_stuck(task, WaitCause.DECLINED, sent.reason, c.now_ms),
         authors=collect_task_authors(task),
         reasons=append_reopen_reason(task, sent.reason),
+        reason_report=UNSET,
         pull_request=_build_ended_pull_request(task, pull_state),
         handled=forge_events.add_handled_events(task, sent.events),
     )

@@ -122,7 +122,9 @@ def return_task(c: Context[AttemptEnd]) -> Mapping[str, Any]:
     leases_lost = _count_leases_lost_in_a_row(attempts.append_attempt(task, attempt))
     is_failure = outcome == "failed" or leases_lost > FREE_LOST_LEASES_MAX
 
-    returned = replace(reopen(task, sent.reason, c.now_ms), authors=_compute_authors_after_attempt(c))
+    returned = replace(
+        reopen(task, sent.reason, c.now_ms), authors=_compute_authors_after_attempt(c), reason_report=c.report
+    )
     if is_failure:
         returned = count_failed_attempt(returned, rules)
     if outcome in ("blocked", "question", "unavailable"):
@@ -130,7 +132,7 @@ def return_task(c: Context[AttemptEnd]) -> Mapping[str, Any]:
     if outcome == "blocked":
         returned = replace(returned, after=_add_needed_dependencies(c))
     if outcome == "question":
-        returned = replace(returned, state="STUCK", reasons=task.reasons)
+        returned = replace(returned, state="STUCK", reasons=task.reasons, reason_report=task.reason_report)
     # If the heartbeats have already spent the budget, the task's `wait` gives the figure that they have reported.
     returned = usage.mark_stuck_if_budget_spent(returned, rules, c.now_ms)
     board = attempts.record_ended_attempt(c, returned, attempt, sent.attempt)

@@ -201,6 +201,7 @@ def finish_task(c: Context[TaskSubmission]) -> Mapping[str, Any]:
     sent = c.inputs
     task = replace(
         get_proposal_task(c),
+        result_report=c.report,
         subject=sent.subject or UNSET,
         replies=tuple(RemarkReply(**asdict(each)) for each in sent.replies) or UNSET,
         earlier_summary=UNSET,
@@ -298,6 +299,7 @@ def finish_task_late(c: Context[TaskWork]) -> Mapping[str, Any]:
         _replace_submitted_work(
             change_task_state(task, "DONE" if c.regions.tasks.rules.approvals else "ACCEPTED", c.now_ms), c.inputs
         ),
+        result_report=c.report,
         owner=last.owner,
         agent=last.agent,
         attempts=attempts.replace_attempt(task, last, completed),

@@ -45,8 +45,8 @@ def change_task_state(task: BoardTask, state: str, now_ms: int) -> BoardTask:
 
 
 def clear_owner(task: BoardTask) -> BoardTask:
-    """Return the task without its owner, and without the owner's lease and note."""
-    return replace(task, owner="", agent="", expires_ms=0, note="")
+    """Return the task without its owner, and without the owner's lease, note and report."""
+    return replace(task, owner="", agent="", expires_ms=0, note="", result_report=UNSET)
 
 
 def reopen(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
@@ -54,7 +54,8 @@ def reopen(task: BoardTask, reason: str, now_ms: int) -> BoardTask:
 
     ``reason`` is stored in the task for later attempts to read.
     """
-    return replace(clear_owner(change_task_state(task, "OPEN", now_ms)), reasons=append_reopen_reason(task, reason))
+    opened = clear_owner(change_task_state(task, "OPEN", now_ms))
+    return replace(opened, reasons=append_reopen_reason(task, reason), reason_report=UNSET)
 
 
 def append_reopen_reason(task: BoardTask, reason: str) -> tuple[str, ...]:

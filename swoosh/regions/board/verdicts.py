@@ -154,7 +154,7 @@ def judge_task(c: Context[TaskVerdict]) -> Mapping[str, Any]:
     has_council, signature = bool(c.regions.council.board), UNSET if is_rejection else sent.signature or UNSET
     by_operator = (has_council and is_operator) or UNSET
     verdicts[c.principal] = Review(
-        sent.verdict, sent.reason, signature, by_operator, councils.find_signer_council_role(c)
+        sent.verdict, sent.reason, signature, by_operator, councils.find_signer_council_role(c), c.report
     )
     cycle = c.regions.cycle if has_council and c.regions.execution.plan else UNSET
     given = replace(
@@ -165,7 +165,11 @@ def judge_task(c: Context[TaskVerdict]) -> Mapping[str, Any]:
     if is_rejection:
         judged = replace(judged, rejected_results=append_rejected_result(c, task))
         judged = retries.reopen_for_next_attempt(judged, sent.reason, c.now_ms)
-        judged = replace(judged, attempts=attempts.revise_submitting_attempt_outcome(task, "failed", sent.reason))
+        judged = replace(
+            judged,
+            attempts=attempts.revise_submitting_attempt_outcome(task, "failed", sent.reason),
+            reason_report=c.report,
+        )
         if not (task.goal and is_operator):  # asking for another plan is an ordinary part of planning
             judged = count_failed_attempt(judged, rules)
         return {"tasks": store_proposal_task(c, usage.mark_stuck_if_budget_spent(judged, rules, c.now_ms))}

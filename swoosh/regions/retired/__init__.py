@@ -23,6 +23,7 @@ from swoosh.regions.retired import (  # noqa: F401
     environment_until_9,
     execution_until_6,
     execution_until_7,
+    execution_until_12,
     ingestion_until_2,
     ingestion_until_8,
     lifecycle_until_5,

@@ -19,6 +19,7 @@ from swoosh.state.board.pull_requests import HandledEvents, PullRequest, PullSta
 from swoosh.state.board.pushes import PushCause, Unpushed
 from swoosh.state.board.reviews import PastVerdict
 from swoosh.state.board.usage import Usage, UsageTotal
+from swoosh.state.reports import ReportReference
 from swoosh.state.verdict import Verdict
 
 
@@ -42,7 +43,7 @@ class TaskState(StrEnum):
 class BoardTask(StateValue, frozen=True):
     """Holds one task on the board of a project.
 
-    The optional fields were added in statecharts 5 to 12, and are missing while they have no value. The submission's
+    The optional fields were added in statecharts 5 to 13, and are missing while they have no value. The submission's
     commit, verdicts, checks, findings and runs stay until the next submission, also if the task is opened again.
     """
 
@@ -211,6 +212,10 @@ class BoardTask(StateValue, frozen=True):
     kept its verdicts and checks."""
     rejected_results: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     """Hashes of the latest 16 rejected results that callers of WHOOSH's routes have sent."""
+    result_report: ReportReference | msgspec.UnsetType = msgspec.UNSET
+    """The report with the whole of ``Note`` and all artifacts, if the submission came with one."""
+    reason_report: ReportReference | msgspec.UnsetType = msgspec.UNSET
+    """The report with the whole of the last of ``Reasons``, if that came with one."""
 
     @property
     def is_held_after_acceptance(self) -> bool:

@@ -127,6 +127,8 @@ class UnreplicatedNode:
     plugins: Sequence[Any] = ()
     look_back: Any = None
     crowded: Unavailable | None = None
+    kv: MemoryKeyValue | None = None
+    """The disk of an earlier node, with which this one starts."""
 
     def __post_init__(self) -> None:
         people = tuple(GenesisIdentity(name, KEYS[name].principal, roles) for name, roles in ROLES.items())
@@ -149,7 +151,7 @@ class UnreplicatedNode:
             ),
         )
         rows = genesis.build_initial_rows(self.genesis, CHART)
-        self.store = Store.create(MemoryKeyValue(), rows, Position(1, 1, 0), {})
+        self.store = Store.create(MemoryKeyValue(), rows, Position(1, 1, 0), {}) if self.kv is None else Store(self.kv)
         self.machine = Machine(CHART, self.cluster_id, self.store)
         self.votes = VoteCollector(self.machine)
         self.outbound_rules = OutboundRules(self.clock, ())
