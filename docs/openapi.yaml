@@ -635,6 +635,24 @@ paths:
           description: No WHOOSH is configured
           content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
 
+  /shadow/handed-back/{path}:
+    post:
+      tags: [whoosh]
+      operationId: handedBack
+      parameters:
+        - {name: path, in: path, required: true, schema: {type: string}, description: Path and query as sent to WHOOSH}
+      summary: "Receive a request that `swoosh whoosh hand-back` sends to WHOOSH, so that the comparison expects its change"
+      requestBody: {content: {"*/*": {schema: {}}}}
+      responses:
+        "204": {description: "The request was noted"}
+        "401": {$ref: "#/components/responses/Unsigned"}
+        "403": {$ref: "#/components/responses/Refused"}
+        "429": {$ref: "#/components/responses/Unavailable"}
+        "501":
+          description: No WHOOSH is configured
+          content: {application/json: {schema: {$ref: "#/components/schemas/Refused"}}}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /rollout:
     get:
       tags: [reads]
@@ -2998,6 +3016,8 @@ components:
             additionalProperties: false
         gap: {type: string, description: Why the comparison was incomplete the last time}
         gap_ms: {type: integer}
+        skipped: {type: integer, description: "How many requests and mismatches could not be judged, because a fault has lost a copy"}
+        first_event_ms: {type: integer}
       additionalProperties: false
 
     ShadowPart:

@@ -273,7 +273,6 @@ PLACES = (
             "cluster/storage/project_loader.py",
             "cluster/storage/snapshot_taker.py",
             "cluster/storage/syncer.py",
-            "cluster/from_whoosh/names.py",
             "cluster/http/whoosh/ingest.py",
             "cluster/http/whoosh/webhooks.py",
             "cluster/agents/forges/tracking.py",

@@ -42,7 +42,7 @@ class SentChanges:
 
     def may_have_missed_first(self, request: web.Request, body: bytes, response: web.StreamResponse) -> bool:
         """Return whether WHOOSH may lack the change of which this request is a duplicate or a late copy."""
-        number = _parse_body(response).get("seq")
+        number: int | None = _parse_body(response).get("seq")
         key = _identify_request(request, body)
         if number is None:  # without a record, another request has had the same effect, unless this one is late
             return IS_LATE_KEY in response and key not in self._record_numbers

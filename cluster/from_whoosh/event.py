@@ -6,6 +6,7 @@ rules apply as usual. They decide whether SWOOSH would have accepted the request
 changed.
 """
 
+from http import HTTPStatus
 from typing import Any, NamedTuple
 
 import msgspec
@@ -78,6 +79,10 @@ class MirroredEvent(msgspec.Struct, frozen=True):
         issue: Holds the labels and the priority of an issue.
         result: Holds the hash of a completed task's result text.
         failed: It is true if a task is returned because its agent has failed.
+        number: Counts the events of the node's process.
+        sent_ms, answered_ms: WHOOSH had the request between these uptimes of that node.
+        status: Holds the status of WHOOSH's response, or 0 if that is not known.
+        is_in_doubt: A fault has left it unknown whether WHOOSH has applied the request.
     """
 
     transition: str
@@ -92,6 +97,16 @@ class MirroredEvent(msgspec.Struct, frozen=True):
     issue: IssueDetails | None = None
     result: str = ""
     failed: bool = False
+    number: int = 0
+    sent_ms: int = 0
+    answered_ms: int = 0
+    status: int = 0
+    is_in_doubt: bool = False
+
+    @property
+    def was_refused(self) -> bool:
+        """Return whether WHOOSH is known to have refused the request."""
+        return HTTPStatus.BAD_REQUEST <= self.status < HTTPStatus.INTERNAL_SERVER_ERROR
 
     @property
     def issue_address(self) -> str:

@@ -3,7 +3,7 @@
 A field is compared only if ``COMPARED_FIELDS`` lists it.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from typing import Literal, NamedTuple
 
 import msgspec
@@ -119,6 +119,12 @@ class FieldDifference(msgspec.Struct, frozen=True):
     there: str = ""
     cause: str = ""
     at_ms: int = 0
+
+
+def collect_compared_values(regions: ProjectRegions) -> Hashable:
+    """Return a value that is equal for two states if and only if all their compared fields are."""
+    fields = (frozenset(field.read(regions).items()) for field in COMPARED_FIELDS.values())
+    return regions.meta.phase == "ABSENT", *fields
 
 
 def find_differences(project: str, here: ProjectRegions, there: ProjectRegions) -> list[FieldDifference]:

@@ -6,6 +6,7 @@ Every listed row ends up either in the data or among the rows that are left out,
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
+from itertools import batched
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
@@ -14,7 +15,7 @@ from cluster.from_whoosh import legacy
 from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask, WhooshReadError
 from cluster.from_whoosh.lists import ROWS_PER_PAGE, read_list_if_served
 from cluster.http.whoosh.briefs import is_same_brief
-from cluster.network.repositories import is_same_repository, normalize_repository_address
+from cluster.network.repositories import RepositoryLookup, normalize_repository_address
 from cluster.runtime.clock import Clock, SystemClock
 from swoosh.errors import Malformed
 from swoosh.state import ProjectRegions
@@ -149,26 +150,27 @@ async def parse_lists(lists: Mapping[RowKind, Sequence[dict[str, Any]]], clock: 
                 rows[kind][name] = row
             else:
                 left.append(LeftRow(kind, f"row {number}", "it has no id of its own; add it to the cluster yourself"))
-    project_rows = list(rows[RowKind.PROJECTS].values())
-    task_rows = list(rows[RowKind.TASKS].values())
+    place_task = legacy.build_task_placer(list(rows[RowKind.PROJECTS].values()))
     tasks: dict[str, list[WhooshListedTask]] = {}
-    for start in range(0, len(task_rows), ROWS_PER_PAGE):
+    for piece in batched(rows[RowKind.TASKS].values(), ROWS_PER_PAGE, strict=False):
         await clock.sleep(0)
-        for name, group in legacy.group_tasks_by_project(
-            project_rows, task_rows[start : start + ROWS_PER_PAGE]
-        ).items():
-            tasks.setdefault(name, []).extend(group)
+        for row in piece:
+            name = place_task(row)
+            tasks.setdefault(name, []).append(legacy.parse_task_row(row, name))
     reason = "it names neither a listed project nor a repository; add it with POST /api/v1/tasks/ingest"
     left += [LeftRow(RowKind.TASKS, task.id, reason) for task in tasks.pop("", ())]
     for name in sorted(tasks.keys() - rows[RowKind.PROJECTS].keys()):
         rows[RowKind.PROJECTS][name] = legacy.build_repository_project_row(tasks[name][0].repository)
-    projects = {name: _parse_project(row, tasks.get(name, ())) for name, row in rows[RowKind.PROJECTS].items()}
+    projects: dict[str, MigrationProjectData] = {}
+    for named_rows in batched(rows[RowKind.PROJECTS].items(), ROWS_PER_PAGE, strict=False):
+        await clock.sleep(0)
+        projects |= {name: _parse_project(row, tasks.get(name, ())) for name, row in named_rows}
     return MigrationSystemData(projects, rows[RowKind.AGENTS], {kind: len(each) for kind, each in lists.items()}, left)
 
 
 def _parse_project(document: Mapping[str, Any], tasks: Sequence[WhooshListedTask]) -> MigrationProjectData:
     try:
-        return MigrationProjectData(document, legacy.build_project_regions(document, (), ()), tasks)
+        return MigrationProjectData(document, legacy.build_project_regions(document), tasks)
     except Malformed as error:
         raise WhooshReadError(f"project {legacy.get_project_id(document)[:80]}: {error.reason}") from None
 
@@ -217,21 +219,20 @@ def match_projects(source: MigrationSystemData, target: MigrationSystemData) -> 
         for name in sorted(target.projects, key=_is_invalid_cluster_project_id)
     }
     matches = {name: ids[own] for name in source.projects if (own := derived_ids.derive_project_id(name)) in ids}
-    unmatched = sorted(target.projects.keys() - matches.values())
+    unmatched = target.projects.keys() - matches.values()
+    lookup = RepositoryLookup((target.projects[each].repository, each) for each in sorted(unmatched))
     for name in sorted(source.projects.keys() - matches.keys()):
-        if same := next(
-            (each for each in unmatched if _is_same_project(source.projects[name], target.projects[each])), None
-        ):
+        project = source.projects[name]
+        candidates = (each for each in lookup.find(project.repository) if each in unmatched)
+        if same := next((each for each in candidates if _are_alike(project, target.projects[each])), None):
             matches[name] = same
             unmatched.remove(same)
     return matches
 
 
-def _is_same_project(one: MigrationProjectData, other: MigrationProjectData) -> bool:
-    is_alike = is_same_brief(one.regions.meta.brief, other.regions.meta.brief) or (
-        one.is_for_repository and other.is_for_repository
-    )
-    return is_alike and is_same_repository(one.repository, other.repository)
+def _are_alike(one: MigrationProjectData, other: MigrationProjectData) -> bool:
+    is_for_repository = one.is_for_repository and other.is_for_repository
+    return is_for_repository or is_same_brief(one.regions.meta.brief, other.regions.meta.brief)
 
 
 def _is_invalid_cluster_project_id(name: str) -> bool:

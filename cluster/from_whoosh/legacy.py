@@ -22,7 +22,7 @@ from cluster.network.outbound import (
     OutboundHttpTransport,
     UnreachableError,
 )
-from cluster.network.repositories import is_same_repository
+from cluster.network.repositories import RepositoryLookup, is_same_repository
 from cluster.node.node import Node
 from cluster.node.task_index import STATUS
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
@@ -30,7 +30,6 @@ from swoosh import limits
 from swoosh.client.transport import HttpReply
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.hashing import digest
-from swoosh.merkle import MerkleMap
 from swoosh.state import (
     BoardTask,
     Claim,
@@ -41,7 +40,6 @@ from swoosh.state import (
     MetaRegion,
     ProjectRegions,
     SlurpSubmission,
-    Tasks,
 )
 
 ANSWERED_BY_HEADER = "X-Swoosh-Answered-By"
@@ -50,6 +48,9 @@ ANSWERED_BY_HEADER = "X-Swoosh-Answered-By"
 If its value is `swoosh`, SWOOSH answers the call regardless of the routing flags, and does not forward it to WHOOSH.
 `swoosh whoosh import` sends this header.
 """
+
+HAND_BACK_PATH_PREFIX = "/shadow/handed-back"
+"""`swoosh whoosh hand-back` announces each of its requests to the comparison, below this path of a node."""
 
 DocumentReader = Callable[[str], Awaitable[Any]]
 """Is a function that reads a path of WHOOSH's API and returns the JSON document, or None if the path does not exist.
@@ -219,19 +220,11 @@ def is_repository_project(project: Mapping[str, Any]) -> bool:
     return bool(repository) and get_project_id(project) == derive_repository_project_id(repository)
 
 
-def build_project_regions(
-    council: Mapping[str, Any], tasks: Sequence[Mapping[str, Any]], artifacts: Sequence[Mapping[str, Any]]
-) -> ProjectRegions:
-    """Build a project as SWOOSH would store it, from WHOOSH's responses about its council, tasks and artifacts."""
+def build_project_regions(council: Mapping[str, Any], artifacts: Sequence[Mapping[str, Any]] = ()) -> ProjectRegions:
+    """Build a project without tasks as SWOOSH would store it, from WHOOSH's responses about its council."""
     core = _list_role_names(council, "core_roles")
     optional = _list_role_names(council, "optional_roles")
     brief = lenient.get_first_text_field(council, "project_brief", "brief", "description")
-    board = {
-        derive_task_name(lenient.get_first_text_field(task, *TASK_ID_FIELDS)): _convert_to_board_task(
-            parse_task_row(task)
-        )
-        for task in tasks
-    }
     submitted = [
         lenient.get_first_text_field(made, "reference", "hash")
         for made in artifacts
@@ -248,7 +241,6 @@ def build_project_regions(
         council=Council(
             claims={role: Claim(agent, WHOOSH_PRINCIPAL_PREFIX + agent) for role, agent in _list_role_holders(council)}
         ),
-        tasks=Tasks(entries=MerkleMap(board)),
         execution=Execution(
             submissions=(SlurpSubmission("", "", tuple(sorted(map(derived_ids.derive_artifact_hash, submitted))), ""),),
         ),
@@ -370,27 +362,24 @@ def index_project_ids(projects: Sequence[Mapping[str, Any]]) -> dict[str, str]:
     }
 
 
-def group_tasks_by_project(
-    projects: Sequence[Mapping[str, Any]], tasks: Sequence[dict[str, Any]]
-) -> dict[str, list[WhooshListedTask]]:
-    """Group WHOOSH's ``tasks`` by the id of their project, exactly as WHOOSH writes that id.
+def build_task_placer(projects: Sequence[Mapping[str, Any]]) -> Callable[[Mapping[str, Any]], str]:
+    """Return a function that gives the id of the project of a task's row, exactly as WHOOSH writes that id.
 
     A task that names none of the ``projects`` belongs to the first one that has the task's repository, or else to a new
-    project for that repository. If it has no repository either, it is listed under the empty string.
+    project for that repository. If it has no repository either, the id is empty.
     """
     ids = index_project_ids(projects)
-    owners = [(get_repository(each), get_unmodified_id_field(each, *PROJECT_ID_FIELDS)) for each in projects]
+    named = ((get_repository(each), get_unmodified_id_field(each, *PROJECT_ID_FIELDS)) for each in projects)
+    owners = RepositoryLookup((address, name) for address, name in named if name)
 
     @cache
     def find_owner(repository: str) -> str:
-        listed = (name for address, name in owners if name and is_same_repository(address, repository))
-        return repository and next(listed, derive_repository_project_id(repository))
+        return repository and next(owners.find(repository), derive_repository_project_id(repository))
 
-    found: dict[str, list[WhooshListedTask]] = {}
-    for row in tasks:
-        project = ids.get(get_unmodified_id_field(row, "project_id", "council_id")) or find_owner(get_repository(row))
-        found.setdefault(project, []).append(parse_task_row(row, project))
-    return found
+    def place_task(row: Mapping[str, Any]) -> str:
+        return ids.get(get_unmodified_id_field(row, "project_id", "council_id")) or find_owner(get_repository(row))
+
+    return place_task
 
 
 def build_issue_details(labels: Sequence[str], priority: str) -> IssueDetails:
@@ -410,7 +399,8 @@ def hash_result_text(text: str) -> str:
     return text and digest("legacy-result", text)
 
 
-def _convert_to_board_task(task: WhooshListedTask) -> BoardTask:
+def convert_to_board_task(task: WhooshListedTask) -> BoardTask:
+    """Return a task of WHOOSH as a board would hold it."""
     agent = "" if task.state == "OPEN" else task.agent
     return BoardTask(
         title=task.title,

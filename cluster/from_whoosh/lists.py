@@ -24,42 +24,47 @@ class _ListPage(NamedTuple):
     announces_more: bool
 
 
-async def read_all_pages(read: DocumentReader, name: str) -> list[dict[str, Any]]:
+async def read_all_pages(read: DocumentReader, name: str, filters: str = "") -> list[dict[str, Any]]:
     """Read all rows of the list ``/api/v1/NAME`` as `read_list_if_served` does. A missing list has no rows."""
-    return await read_list_if_served(read, name) or []
+    return await read_list_if_served(read, name, filters) or []
 
 
-async def read_list_if_served(read: DocumentReader, name: str) -> list[dict[str, Any]] | None:
+async def read_list_if_served(read: DocumentReader, name: str, filters: str = "") -> list[dict[str, Any]] | None:
     """Read all rows of the list ``/api/v1/NAME``, or return None if there is no such route.
 
-    Ask for further pages by `offset`, and by `page` if the offset is ignored.
+    Ask for further pages by `offset`, and by `page` if the offset is ignored. ``filters`` is added to the query.
 
     Raises:
         WhooshReadError: The list cannot be read, has an unknown shape, or has rows that cannot be reached.
     """
-    path = f"/api/v1/{name}?limit={ROWS_PER_PAGE}"
+    path = f"/api/v1/{name}?limit={ROWS_PER_PAGE}{filters}"
     if (document := await read(f"{path}&offset=0")) is None:
         return None
     page = _parse_page(name, document)
     rows = list(page.rows)
     ids = set(map(_identify_row, page.rows))
     page_count = 1
+    offset = len(rows)  # a row that is added meanwhile moves others to the next page, so those come twice
+    least_total = page.total or 0
     for parameter in ("offset", "page"):
-        while page.rows and (page.total is None or page.is_full or page.announces_more or len(rows) < page.total):
-            document = await read(f"{path}&{parameter}={len(rows) if parameter == 'offset' else page_count + 1}")
+        while page.rows and (page.total is None or page.is_full or page.announces_more or offset < page.total):
+            document = await read(f"{path}&{parameter}={offset if parameter == 'offset' else page_count + 1}")
             if document is None:
                 break
             following = _parse_page(name, document)
             new_rows = [row for row in following.rows if _identify_row(row) not in ids]
-            if following.rows and not new_rows:
+            has_grown = (following.total or 0) > least_total
+            if following.rows and not new_rows and not (has_grown and offset < (following.total or 0)):
                 break
             page = following
             page_count = page_count + 1
+            offset += len(page.rows)
+            least_total = min(least_total, page.total or 0)
             rows += new_rows
             ids.update(map(_identify_row, new_rows))
             if len(rows) > ROWS_MAX:
                 raise WhooshReadError(f"/api/v1/{name} has more than {ROWS_MAX:,} rows; remove finished ones")
-    if page.announces_more or len(rows) < (page.total or 0):
+    if page.announces_more or len(rows) < least_total:
         raise WhooshReadError(
             f"/api/v1/{name} announces more than the {len(rows):,} rows that it returns by `offset` or `page`; "
             "raise its page size, so that one page holds the whole list"

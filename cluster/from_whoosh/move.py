@@ -10,7 +10,7 @@ plan.
 """
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from enum import Enum, auto
 from typing import Any, NamedTuple
 from urllib.parse import quote
@@ -31,7 +31,7 @@ from cluster.from_whoosh.inventory import (
 )
 from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask
 from cluster.from_whoosh.task_matching import collapse_to_markdown_line, format_brief_item, match_tasks_across_systems
-from cluster.network.repositories import is_same_repository, normalize_repository_address
+from cluster.network.repositories import RepositoryLookup, is_same_repository, normalize_repository_address
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
 from swoosh.state import ProjectRegions
@@ -194,7 +194,7 @@ class _ProjectInBothSystems(NamedTuple):
     held: MigrationProjectData
     known: str
     there: MigrationProjectData
-    siblings: Sequence[MigrationProjectData]
+    siblings: Iterator[MigrationProjectData]
     decides_claims: bool
 
 
@@ -206,14 +206,11 @@ def plan_migration_steps(
     """
     yield from _plan_agent_registration_steps(source, target)
     ids = match_projects(source, target)
+    with_tasks = RepositoryLookup((each.repository, each) for each in target.projects.values() if each.tasks)
     for name, held in sorted(source.projects.items()):
         own = derived_ids.derive_project_id(name)
         there = target.projects[ids[name]] if name in ids else MigrationProjectData({}, ProjectRegions(), ())
-        siblings = [
-            each
-            for each in (target.projects.values() if held.tasks else ())
-            if each.tasks and each is not there and is_same_repository(each.repository, held.repository)
-        ]
+        siblings = (each for each in with_tasks.find(held.repository) if each is not there)
         pair = _ProjectInBothSystems(name, held, ids.get(name, own), there, siblings, source.decides_claims)
         if name not in ids and not held.is_for_repository:
             council = "with its council" if to is TaskDestination.WHOOSH else "whose council the cluster forms"
@@ -265,10 +262,12 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
         if pair.held.is_for_repository
         else {"project_id": pair.known}
     )
-    numbers = {derive_task_id(each.name.removeprefix("issue-")) for each in pair.there.tasks}
+    due = [each for each in pair.held.tasks if each.id not in matches or not _is_same_work(each, matches[each.id])]
+    is_any_missing = len(matches) < len(pair.held.tasks)
+    numbers = {derive_task_id(each.name.removeprefix("issue-")) for each in pair.there.tasks if is_any_missing}
     # Issues of several repositories may share a number. Those of the project's own go first, and keep theirs.
     for task in sorted(
-        pair.held.tasks,
+        due,
         key=lambda task: not normalize_repository_address(task.normalized_issue_address).startswith(f"{own}/"),
     ):
         what = f"issue {task.address}" if task.id == task.address else f"task {task.id}"
@@ -293,19 +292,24 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
             )
 
 
+def _is_same_work(task: WhooshListedTask, other: WhooshListedTask) -> bool:
+    return (task.state, task.agent) == (other.state, other.agent)
+
+
 def _match_tasks(pair: _ProjectInBothSystems) -> dict[str, WhooshListedTask]:
     """Map the id of each task of a project to the same task in the target system.
 
     If either system has placed a task only by its repository, it may be in any project of that repository.
     """
     matches = match_tasks_across_systems(pair.held.tasks, pair.there.tasks)
-    for sibling in pair.siblings:
+    rest = [each for each in pair.held.tasks if each.id not in matches]
+    while rest and (sibling := next(pair.siblings, None)):
         is_by_repository = pair.held.is_for_repository or sibling.is_for_repository
-        rest = [each for each in pair.held.tasks if each.id not in matches]
         names_project = {each.id: each.names_project for each in rest}
         for name, other in match_tasks_across_systems(rest, sibling.tasks).items():
             if is_by_repository or not (names_project[name] and other.names_project):
                 matches[name] = other
+        rest = [each for each in rest if each.id not in matches]
     return matches
 
 

@@ -9,15 +9,16 @@ the task of an issue its own id.
 import asyncio
 import json
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import batched
 from typing import Any
 from urllib.parse import quote, unquote
 
 from cluster.common import derived_ids, lenient
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask, WhooshReadError
-from cluster.from_whoosh.lists import read_all_pages
+from cluster.from_whoosh.lists import ROWS_PER_PAGE, read_all_pages
 from cluster.from_whoosh.task_matching import match_tasks_across_systems
 from cluster.http.whoosh import tasks
 from cluster.network.repositories import is_same_repository
@@ -83,7 +84,10 @@ class TaskIdTranslator:
         self._node = node
         self._read = read
         self._theirs: dict[str, str] = {}
-        self._looking = asyncio.Lock()
+        self._by_issue: dict[tuple[str, str], str] = {}
+        """Maps the id of a project in this cluster and the address of an issue to WHOOSH's id of the issue's task."""
+        self._indexed: set[str] = set()
+        self._lookup: asyncio.Task[None] | None = None
 
     async def translate_task_path(self, path: str) -> str | None:
         """Return the request ``path`` with SWOOSH's task id replaced by WHOOSH's id of the same task.
@@ -94,47 +98,77 @@ class TaskIdTranslator:
         found = None if named is None else await tasks.find_task_by_id(self._node, unquote(named[1]))
         if named is None or found is None or found.name not in found.regions.tasks.entries:
             return None
-        ours = f"{found.project}.{found.name}"
-        if ours not in self._theirs:
-            with suppress(WhooshReadError, TimeoutError):  # a change that WHOOSH then does not take is counted
-                await run_with_timeout(self._node.clock, LOOKUP_TIMEOUT_SECONDS, self._load_task_ids(ours, found))
-        return f"/api/v1/tasks/{quote(self._theirs[ours], safe='')}{named[2]}" if ours in self._theirs else None
+        if not self._get_their_id(found):
+            with suppress(TimeoutError):  # a change that WHOOSH then does not take is counted
+                await run_with_timeout(self._node.clock, LOOKUP_TIMEOUT_SECONDS, self._wait_for_lookup(found))
+        theirs = self._get_their_id(found)
+        return f"/api/v1/tasks/{quote(theirs, safe='')}{named[2]}" if theirs else None
 
-    async def _load_task_ids(self, ours: str, found: tasks.LocatedTask) -> None:
-        """Look up WHOOSH's ids for all tasks in the project of the task ``found``.
+    def _get_their_id(self, found: tasks.LocatedTask) -> str | None:
+        address = legacy.normalize_issue_address(found.regions.tasks.entries[found.name].source)
+        return self._theirs.get(f"{found.project}.{found.name}") or self._by_issue.get((found.project, address))
 
-        Do nothing if a concurrent lookup has already translated that task's SWOOSH id ``ours``.
-        """
-        async with self._looking:
-            if ours in self._theirs:
-                return
-            projects = await read_all_pages(self._read, "projects")
-            known = set(self._theirs.values())
-            rows = [
-                row
-                for row in await read_all_pages(self._read, "tasks")
-                if legacy.get_unmodified_id_field(row, *legacy.TASK_ID_FIELDS) not in known
-            ]
-            listed = legacy.group_tasks_by_project(projects, rows)
-            ids = {
-                legacy.get_unmodified_id_field(each, *legacy.PROJECT_ID_FIELDS)
-                for each in projects
-                if found.project in _derive_candidate_ids(each)
-            }
-            new = [
-                WhooshListedTask(task_id, name, task.title, task.source)
-                for name, task in found.regions.tasks.entries.entries()
-                if not task.removed and (task_id := f"{found.project}.{name}") not in self._theirs
-            ]
-            repository = found.regions.meta.repository
-            candidates = [
-                task
-                for project, project_tasks in listed.items()
-                for task in project_tasks
-                if project in ids or (not task.names_project and is_same_repository(task.repository, repository))
-            ]
-            matched = match_tasks_across_systems(new, candidates)
-            self._theirs |= {task_id: task.id for task_id, task in matched.items()}
+    async def _wait_for_lookup(self, found: tasks.LocatedTask) -> None:
+        """Look a task up, once other lookups have failed to find it. A lookup goes on if its caller gives up."""
+        while self._lookup is not None and not self._lookup.done():
+            await asyncio.wait([self._lookup])
+        if not self._get_their_id(found):
+            self._lookup = asyncio.create_task(self._look_up(found))
+            await asyncio.wait([self._lookup])
+
+    async def _look_up(self, found: tasks.LocatedTask) -> None:
+        """Read WHOOSH's tasks. A task that is not known yet is usually new, so the open ones are read first."""
+        with suppress(WhooshReadError, Malformed):
+            if self._indexed:
+                with suppress(WhooshReadError):
+                    await self._index_by_issue(await read_all_pages(self._read, "tasks", "&status=open"))
+            if not self._get_their_id(found):
+                rows = await read_all_pages(self._read, "tasks")
+                await self._index_by_issue(rows)
+                if not self._get_their_id(found):
+                    await self._match_tasks_of_project(found, rows)
+
+    async def _index_by_issue(self, rows: Sequence[Mapping[str, Any]]) -> None:
+        for piece in batched(rows, ROWS_PER_PAGE, strict=False):
+            await self._node.clock.sleep(0)
+            for row in piece:
+                name = legacy.get_unmodified_id_field(row, *legacy.TASK_ID_FIELDS)
+                project = name not in self._indexed and legacy.get_unmodified_id_field(row, "project_id", "council_id")
+                self._indexed.add(name)
+                if project and (address := legacy.normalize_issue_address(legacy.get_issue_address(row))):
+                    with suppress(Malformed):
+                        self._by_issue[derived_ids.derive_project_id(project), address] = name
+
+    async def _match_tasks_of_project(self, found: tasks.LocatedTask, rows: Sequence[Mapping[str, Any]]) -> None:
+        """Look up WHOOSH's ids for all tasks in the project of the task ``found``, also by their names and titles."""
+        projects = await read_all_pages(self._read, "projects")
+        place_task = legacy.build_task_placer(projects)
+        ids = {
+            legacy.get_unmodified_id_field(each, *legacy.PROJECT_ID_FIELDS)
+            for each in projects
+            if found.project in _derive_candidate_ids(each)
+        }
+        known = set(self._theirs.values())
+        candidates = []
+        for piece in batched(rows, ROWS_PER_PAGE, strict=False):
+            await self._node.clock.sleep(0)
+            for row in piece:
+                if legacy.get_unmodified_id_field(row, *legacy.TASK_ID_FIELDS) in known:
+                    continue
+                project = place_task(row)
+                if project in ids or _has_only_repository(row, found.regions.meta.repository):
+                    candidates.append(legacy.parse_task_row(row, project))
+        new = [
+            WhooshListedTask(task_id, name, task.title, task.source)
+            for name, task in found.regions.tasks.entries.entries()
+            if not task.removed and (task_id := f"{found.project}.{name}") not in self._theirs
+        ]
+        self._theirs |= {task_id: task.id for task_id, task in match_tasks_across_systems(new, candidates).items()}
+
+
+def _has_only_repository(task: Mapping[str, Any], repository: str) -> bool:
+    names_project = legacy.get_unmodified_id_field(task, "project_id", "council_id")
+    return not names_project and is_same_repository(legacy.get_repository(task), repository)
 
 
 def _derive_candidate_ids(project: Mapping[str, Any]) -> Iterator[str]:

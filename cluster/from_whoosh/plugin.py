@@ -56,9 +56,10 @@ class Plugin:
         self._node = node
         self._member_reports = member_reports
         self.url = node.config.whoosh.legacy_url
-        self._read = read = legacy.build_whoosh_reader(node, sockets)
+        read = legacy.build_whoosh_reader(node, sockets)
+        self._councils = retirement.CouncilCache(read, node.clock)
         self.mirror = RequestMirror(node, read, peers)
-        self.to_whoosh = WhooshProxy(node, sockets, self.mirror.enqueue_request_copy, read)
+        self.to_whoosh = WhooshProxy(node, sockets, self.mirror, read)
         self.run = self.mirror.run
         self.peer_calls = ((MIRRORED_BATCH_CALL, self.mirror.handle_peer_batch), (TRAFFIC_CALL, self._serve_traffic))
         self._app: web.Application | None = None
@@ -111,11 +112,12 @@ class Plugin:
         assert self._app is not None, "the application serves this request"
         others = await self._member_reports.broadcast_peer_call(TRAFFIC_CALL)
         traffic = [each for each in (self._get_own_traffic(), *others) if each is not None]
+        self._councils.forget_oldest()
         risks = [
             *retirement.find_configuration_risks(self._node),
             *retirement.find_traffic_risks(traffic, [peer.id for peer in self._node.raft.list_peer_statuses()]),
             *retirement.find_comparison_risks(self.mirror.record),
-            *await retirement.find_data_risks(self._app, self._read, traffic),
+            *await retirement.find_data_risks(self._app, self._councils.read, traffic),
         ]
         return {"since_ms": max(each.since_ms for each in traffic), "risks": msgspec.to_builtins(risks)}
 

@@ -3,7 +3,7 @@
 The leader writes the results. The other members keep a copy, so that a new leader can continue the comparison.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 import msgspec
 from msgspec.structs import replace
@@ -28,7 +28,7 @@ class ApiPartComparisonSummary(msgspec.Struct, frozen=True):
         clean_since_ms: There has been no difference and no gap since this time.
         last_event_ms: The newest event arrived at this time.
         differed_ms: The newest difference was found at this time.
-        incomplete: The comparison has a gap now, because events were lost or WHOOSH could not be read.
+        incomplete: The comparison has a gap now, because copies are missing or WHOOSH could not be read.
     """
 
     compared: int = 0
@@ -66,6 +66,8 @@ class WhooshComparisonResults(msgspec.Struct, frozen=True):
         examples: Holds the newest differences.
         unmapped: Maps each cause to the requests that cannot be compared.
         gap: Says why the comparison was last incomplete, and `gap_ms` says when.
+        skipped: Counts the requests and mismatches that could not be judged, because a fault has lost a copy.
+        first_event_ms: The first event arrived at this time.
     """
 
     summary: ComparisonSummary = msgspec.field(default_factory=build_empty_summary)
@@ -74,6 +76,16 @@ class WhooshComparisonResults(msgspec.Struct, frozen=True):
     unmapped: dict[str, UntranslatableRequestCount] = {}
     gap: str = ""
     gap_ms: int = 0
+    skipped: int = 0
+    first_event_ms: int = 0
+
+    def with_first_event_time(self, at_ms: int) -> WhooshComparisonResults:
+        """Return these results with the time of the first event, if they have none yet."""
+        return self if self.first_event_ms else replace(self, first_event_ms=at_ms)
+
+    def with_skipped_counted(self, count: int = 1) -> WhooshComparisonResults:
+        """Return a copy of these results that counts what a fault has kept from being judged."""
+        return replace(self, skipped=self.skipped + count)
 
     def with_event_arrival_time(self, part: WhooshPartName, at_ms: int) -> WhooshComparisonResults:
         """Return a copy of these results with the time ``at_ms`` at which an event for ``part`` of WHOOSH's API
@@ -99,10 +111,13 @@ class WhooshComparisonResults(msgspec.Struct, frozen=True):
         record = self
         for each in found:
             kinds = record.counts.get(each.field, {})
-            count = record.summary[each.part].differences + 1
+            part = record.summary[each.part]
             record = replace(
                 record._replace_part_fields(
-                    each.part, differences=count, differed_ms=each.at_ms, clean_since_ms=each.at_ms
+                    each.part,
+                    differences=part.differences + 1,
+                    differed_ms=max(each.at_ms, part.differed_ms),
+                    clean_since_ms=max(each.at_ms, part.clean_since_ms),
                 ),
                 counts={**record.counts, each.field: {**kinds, each.kind: kinds.get(each.kind, 0) + 1}},
                 examples=(*record.examples, each)[-EXAMPLES_KEPT_MAX:],
@@ -127,18 +142,24 @@ class WhooshComparisonResults(msgspec.Struct, frozen=True):
         parts = {name: replace(part, incomplete=True, clean_since_ms=0) for name, part in self.summary.items()}
         return replace(self, summary=parts, gap=why, gap_ms=now_ms)
 
-    def with_completed_round_recorded(self, now_ms: int) -> WhooshComparisonResults:
+    def with_completed_round_recorded(self, now_ms: int, awaited: Sequence[str] = ()) -> WhooshComparisonResults:
         """Return a copy of these results with a round of the comparison recorded as complete at ``now_ms``.
 
         A round is complete if it could read all of WHOOSH's data. After a gap, this restarts the time without
-        differences.
+        differences. While a mismatch waits for the copies of the silent members ``awaited``, the comparison is
+        incomplete, but that time goes on.
         """
         is_shown = now_ms - self.gap_ms < GAP_VISIBLE_MS
         parts = {
-            name: replace(part, incomplete=part.incomplete and is_shown, clean_since_ms=part.clean_since_ms or now_ms)
+            name: replace(
+                part,
+                incomplete=bool(awaited) or (part.incomplete and is_shown),
+                clean_since_ms=part.clean_since_ms or now_ms,
+            )
             for name, part in self.summary.items()
         }
-        return replace(self, summary=parts)
+        waiting = f"a mismatch waits for the copies on {', '.join(awaited)}; start or remove that node"
+        return replace(self, summary=parts, gap=waiting if awaited else self.gap)
 
     @property
     def compared_event_count(self) -> int:

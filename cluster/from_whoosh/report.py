@@ -37,6 +37,7 @@ def format_comparison_verdict(record: WhooshComparisonResults, now_ms: int) -> s
     return (
         f"SWOOSH and WHOOSH have agreed for {duration_text(now_ms - since)}. "
         f"{record.compared_event_count} events were compared."
+        + (f" Skipped, because a fault has lost a copy: {record.skipped}." if record.skipped else "")
     )
 
 

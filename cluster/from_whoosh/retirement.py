@@ -4,6 +4,7 @@ Whatever cannot be checked is listed too, so an empty list never hides a failed 
 """
 
 from collections.abc import AsyncIterator, Collection, Iterator, Sequence
+from itertools import islice
 from typing import Any, Literal
 
 import msgspec
@@ -30,6 +31,7 @@ from swoosh.state import as_project
 
 DATA_TIMEOUT_SECONDS = 3.5
 """Limits the time for comparing WHOOSH's data with the cluster's, since a client waits five seconds for a response."""
+COUNCIL_READS_PER_CHECK = 100
 INGESTION_OVERDUE_MS = 60_000
 _IMPORT_COMMAND = "`swoosh whoosh import`"
 _PEERS_ADVICE = "save WHOOSH's GET /api/v1/bootstrap-peers in a file, and name it in whoosh.bootstrap_peers"
@@ -136,11 +138,37 @@ def find_comparison_risks(record: WhooshComparisonResults) -> Iterator[Retiremen
             "work",
             f"WHOOSH has changed {format_names({each.project for each in unexplained})}, last at "
             f"{format_timestamp(unexplained[-1].at_ms)}, and the nodes saw no request to WHOOSH that explains it",
-            "nothing if `swoosh whoosh hand-back` made the change, since that command calls WHOOSH directly; otherwise "
             "see `swoosh shadow report`, point every caller at the nodes, and if WHOOSH polls Gitea, add the webhook",
         )
     if any(part.incomplete for part in record.summary.values()):
         yield RetirementRisk("unchecked", f"The comparison has a gap: {record.gap}", "fix that cause")
+
+
+class CouncilCache:
+    """Remembers WHOOSH's councils and their artifacts, which take two requests for each project.
+
+    Each check reads those that are new, and the `COUNCIL_READS_PER_CHECK` oldest ones. So repeated checks come to
+    cover a large WHOOSH.
+    """
+
+    def __init__(self, read: DocumentReader, clock: Clock) -> None:
+        self._read = read
+        self._clock = clock
+        self._documents: dict[str, Any] = {}
+
+    def forget_oldest(self) -> None:
+        """Begin a check."""
+        for path in list(islice(self._documents, COUNCIL_READS_PER_CHECK)):
+            del self._documents[path]
+
+    async def read(self, path: str) -> Any:
+        """Read a path of WHOOSH, as a `DocumentReader` does."""
+        if not path.startswith("/api/v1/councils/"):
+            return await self._read(path)
+        await self._clock.sleep(0)
+        if path not in self._documents:
+            self._documents[path] = await self._read(path)
+        return self._documents[path]
 
 
 async def find_data_risks(

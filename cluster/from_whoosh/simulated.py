@@ -174,23 +174,29 @@ def build_whoosh_app(
 
         app.router.add_get(path, handler)
 
-    def listed(name: str, rows: list[dict[str, Any]]) -> WhooshJsonResponse:
-        return WhooshJsonResponse(200, {name: rows, "total": len(rows)})
+    def listed(name: str, rows: list[dict[str, Any]], total: int) -> WhooshJsonResponse:
+        return WhooshJsonResponse(200, {name: rows, "total": total})
 
-    def projects(_: web.Request) -> WhooshJsonResponse:
+    def projects(request: web.Request) -> WhooshJsonResponse:
         names = [row["id"] for row in records.query_rows("SELECT id FROM projects ORDER BY id")]
-        return listed("projects", [records.read_project(name).document for name in names])
+        return listed(
+            "projects", [records.read_project(name).document for name in _select_page(names, request)], len(names)
+        )
+
+    def tasks(request: web.Request) -> WhooshJsonResponse:
+        names = records.list_task_ids(request.query.get("status", ""))
+        return listed("tasks", records.read_tasks_by_id(_select_page(names, request)), len(names))
 
     def agents(_: web.Request) -> WhooshJsonResponse:
         rows = records.query_rows("SELECT id AS agent_id, seen AS last_seen FROM agents ORDER BY id")
-        return listed("agents", rows)
+        return listed("agents", rows, len(rows))
 
     get("/api/v1/projects", projects)
     get("/api/v1/projects/{id}", lambda request: records.read_project(request.match_info["id"]))
     get("/api/v1/councils/{id}", lambda request: records.read_council(request.match_info["id"]))
     get("/api/v1/councils/{id}/artifacts", lambda request: records.read_artifacts(request.match_info["id"]))
     get("/api/v1/teams/{id}", lambda request: records.read_project(request.match_info["id"]))
-    get("/api/v1/tasks", lambda request: listed("tasks", records.read_tasks(request.query.get("status", ""))))
+    get("/api/v1/tasks", tasks)
     get("/api/v1/tasks/{id}", lambda request: records.read_task(request.match_info["id"]))
     get("/api/v1/agents", agents)
     mesh = [{"multiaddrs": [each]} for each in peers]
@@ -211,6 +217,14 @@ def build_whoosh_app(
 
     app.cleanup_ctx.append(offering)
     return app
+
+
+def _select_page(ids: list[str], request: web.Request) -> list[str]:
+    """Return the ids that the parameters `offset` and `limit` select, which by default are all."""
+    offset = request.query.get("offset", "")
+    limit = request.query.get("limit", "")
+    rest = ids[int(offset) :] if offset.isdecimal() else ids
+    return rest[: int(limit)] if limit.isdecimal() else rest
 
 
 def _build_request_counting_middleware(whoosh: SimulatedWhoosh) -> Any:

@@ -22,6 +22,7 @@ CREATE TABLE IF NOT EXISTS repositories(id TEXT PRIMARY KEY, url TEXT);
 CREATE TABLE IF NOT EXISTS claims(project TEXT, role TEXT, agent TEXT, PRIMARY KEY(project, role));
 CREATE TABLE IF NOT EXISTS tasks(
     id TEXT PRIMARY KEY, project TEXT, title TEXT, issue_url TEXT, status TEXT, agent TEXT, evidence TEXT);
+CREATE INDEX IF NOT EXISTS tasks_by_issue ON tasks(project, issue_url);
 CREATE TABLE IF NOT EXISTS issues(task TEXT PRIMARY KEY, body TEXT, labels TEXT, priority TEXT);
 CREATE TABLE IF NOT EXISTS results(task TEXT PRIMARY KEY, result TEXT);
 CREATE TABLE IF NOT EXISTS submissions(project TEXT, agent TEXT, artifact TEXT, PRIMARY KEY(project, artifact));
@@ -317,6 +318,17 @@ class WhooshDatabase:
         An empty ``status`` or ``project`` matches all tasks.
         """
         return self._query_tasks("? IN ('', status) AND ? IN ('', project)", status, project)
+
+    def list_task_ids(self, status: str) -> list[str]:
+        """Return the sorted ids of the tasks that have ``status``, or of all tasks if that is empty."""
+        return [
+            name
+            for (name,) in self.database.execute("SELECT id FROM tasks WHERE ? IN ('', status) ORDER BY id", [status])
+        ]
+
+    def read_tasks_by_id(self, names: list[str]) -> list[dict[str, Any]]:
+        """Return the tasks with these ids, sorted by id."""
+        return self._query_tasks("tasks.id IN (SELECT value FROM json_each(?))", json.dumps(names))
 
     def _query_tasks(self, condition: str, *values: str) -> list[dict[str, Any]]:
         joined = (

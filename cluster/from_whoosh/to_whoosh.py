@@ -14,7 +14,6 @@ Without `whoosh.legacy_url`, this module does nothing.
 """
 
 import asyncio
-from collections.abc import Callable
 from contextlib import suppress
 from http import HTTPStatus
 
@@ -28,6 +27,7 @@ from cluster.from_whoosh.duplicates import SentChanges, is_duplicate_or_late
 from cluster.from_whoosh.freshness import FreshnessCheck, StaleRequestError
 from cluster.from_whoosh.legacy import ANSWERED_BY_HEADER, DocumentReader
 from cluster.from_whoosh.mesh import MeshFallback
+from cluster.from_whoosh.mirror import RequestMirror
 from cluster.from_whoosh.names import ProjectIdTranslator, TaskIdTranslator
 from cluster.from_whoosh.parts import AGENT_PATH_PREFIX, RoutingMode, find_api_part_for_path, get_routing_mode
 from cluster.from_whoosh.traffic import TrafficRecorder
@@ -47,8 +47,6 @@ from swoosh.client.transport import RequestNotSent, ResponseLost, build_http_rep
 from swoosh.errors import Malformed
 from swoosh.outcome import Code, build_not_admitted_response, build_unknown_outcome_response
 
-MirrorCallback = Callable[[str, str, bytes], None]
-
 SYNC_TIMEOUT_SECONDS = 2.0
 SWOOSH_ONLY_PATHS = ("/webhooks/github", "/webhooks/gitlab")
 """Lists the webhook routes that only SWOOSH has, which are therefore never forwarded to WHOOSH."""
@@ -61,7 +59,7 @@ class WhooshProxy:
 
     Args:
         http: Sends the requests.
-        offer: Receives a copy of each request (method, path, body) that is to be compared.
+        mirror: Gets a copy of each request, for the comparison.
         read: Reads a path of WHOOSH, to look up the ids of its projects and tasks.
 
     Attributes:
@@ -69,10 +67,10 @@ class WhooshProxy:
         recorder: Records the calls that would fail without WHOOSH.
     """
 
-    def __init__(self, node: Node, http: OutboundHttpTransport, offer: MirrorCallback, read: DocumentReader) -> None:
+    def __init__(self, node: Node, http: OutboundHttpTransport, mirror: RequestMirror, read: DocumentReader) -> None:
         self._node = node
         self._http = http
-        self._offer = offer
+        self._mirror = mirror
         self._url = node.config.whoosh.legacy_url
         self.calls = WhooshCallStats(start=f"{node.config.node_id} {node.clock.wall_us()}" if self._url else "")
         self._names = ProjectIdTranslator(node.machine.has_project, read, node.clock)
@@ -155,12 +153,11 @@ class WhooshProxy:
         self, request: web.Request, body: bytes, by: RoutingMode, noting: asyncio.Task[None] | None = None
     ) -> web.StreamResponse:
         """Let WHOOSH answer a request. The caller gets the response once ``noting`` is done."""
-        changes = request.method not in responses.READ_METHODS
         request[IS_PROXIED_REQUEST_KEY] = True
         if request.headers.get("Upgrade", "").lower() == "websocket":
             return await self._proxy_websocket(request, is_switched=by == "swoosh")
         path, body = await self._translate_ids(request, body)
-        answer = await self._send_to_whoosh(request, path, body, compared=by != "legacy" and changes)
+        answer = await self._send_to_whoosh(request, path, body, "shadow" if by == "swoosh" else by)
         self.recorder.record_whoosh_response(request, body, answer.status, is_switched=by == "swoosh")
         if by == "swoosh" and answer.status != HTTPStatus.NOT_FOUND:
             self.calls = replace(self.calls, left_to_whoosh=self.calls.left_to_whoosh + 1)
@@ -179,9 +176,9 @@ class WhooshProxy:
         return await self._tasks.translate_task_path(request.rel_url.raw_path_qs) or path, body
 
     async def _send_to_whoosh(
-        self, request: web.Request, path: str, body: bytes, *, compared: bool
+        self, request: web.Request, path: str, body: bytes, mode: RoutingMode
     ) -> aiohttp.ClientResponse:
-        """Send a request to WHOOSH, and return the response without reading its body.
+        """Send a request to WHOOSH, and return the response without reading its body. ``mode`` is that of its copy.
 
         Raises:
             OutboundBlocked, RequestNotSent, ResponseLost: There is no response.
@@ -195,9 +192,9 @@ class WhooshProxy:
                 self._freshness.raise_if_stale(request)
 
         check()
-        answer = await self._http.open_proxied_response(request.method, url, headers, body, patience, check)
-        if compared and answer.status < HTTPStatus.INTERNAL_SERVER_ERROR:
-            self._offer(request.method, path, body)
+        with self._mirror.copy_request(request.method, path, body, mode) as copy:
+            answer = await self._http.open_proxied_response(request.method, url, headers, body, patience, check)
+            copy.status = answer.status
         return answer
 
     async def _send_to_whoosh_after_final_outcome(self, request: web.Request, body: bytes) -> None:
@@ -234,11 +231,9 @@ class WhooshProxy:
     async def _sync_change_to_whoosh(self, request: web.Request, body: bytes) -> None:
         """Ask WHOOSH to make the change in ``request`` too, and wait at most `SYNC_TIMEOUT_SECONDS`.
 
-        The request is added to the comparison whatever WHOOSH responds, since SWOOSH has made the change. So if WHOOSH
-        does not make the change, the comparison reports a difference.
+        If WHOOSH refuses the change, the comparison reports a difference. If a fault keeps it from WHOOSH, it does not.
         """
         path, body = await self._translate_ids(request, body)
-        self._offer(request.method, path, body)
         try:
             answer = await run_with_timeout(
                 self._node.clock, SYNC_TIMEOUT_SECONDS, self._send_to_whoosh_with_retries(request, path, body)
@@ -261,7 +256,7 @@ class WhooshProxy:
         clock = self._node.clock
         until = clock.monotonic() + SYNC_TIMEOUT_SECONDS
         while True:
-            answer = await self._send_to_whoosh(request, path, body, compared=False)
+            answer = await self._send_to_whoosh(request, path, body, "swoosh")
             pause = parse_retry_after(build_http_reply(answer, b""))
             if answer.status != HTTPStatus.TOO_MANY_REQUESTS or not pause or clock.monotonic() + pause >= until:
                 return answer

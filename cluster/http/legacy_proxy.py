@@ -22,14 +22,13 @@ import structlog
 from aiohttp import web
 
 from cluster.http import responses
-from cluster.http.access import is_whoosh_path
 from cluster.http.connections import serve_app_on_port
 from cluster.http.hop_headers import remove_hop_by_hop_headers
 from cluster.http.request import read_limited_body
 from cluster.runtime.clock import Clock
 from cluster.runtime.process import catch_stop_signals
 from swoosh import limits
-from swoosh.client.additions import AmendedRequest, OriginalRequest
+from swoosh.client.additions import AmendedRequest, OriginalRequest, is_whoosh_route
 from swoosh.client.endpoints import build_proxy_endpoint_order
 from swoosh.client.proxies import find_cluster_proxy
 from swoosh.client.retry import Policy
@@ -155,14 +154,16 @@ class ShimProxy:
         raise AssertionError("the last endpoint answers or raises")
 
     async def _may_reach_whoosh(self, request: web.Request) -> bool:
-        return is_whoosh_path(request.path) and not await self._shim.standalone.is_standalone(self._probe_if_standalone)
+        if not is_whoosh_route(request.path):
+            return False
+        return not await self._shim.standalone.is_standalone(self._probe_if_standalone)
 
     async def _send_to_first_endpoint(
         self, request: web.Request, headers: HeaderPairs, body: bytes
     ) -> aiohttp.ClientResponse:
         """Send the request once to the first endpoint. An endpoint that fails moves to the end of the list."""
         endpoint = self._endpoints.urls[0]
-        idle = WHOOSH_RESPONSE_SECONDS if is_whoosh_path(request.path) else IDLE_TIMEOUT_SECONDS
+        idle = WHOOSH_RESPONSE_SECONDS if is_whoosh_route(request.path) else IDLE_TIMEOUT_SECONDS
         try:
             async with self._endpoints.abandon_if_silent(endpoint):
                 answer = await self._upstream.open(

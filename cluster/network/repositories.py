@@ -2,6 +2,7 @@
 equal.
 """
 
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -61,3 +62,26 @@ def is_same_repository(one: str, other: str) -> bool:
     """Return whether two addresses name the same repository. Either may be just ``OWNER/NAME``, without a host."""
     shorter, longer = sorted(map(normalize_repository_address, (one, other)), key=len)
     return bool(shorter) and shorter in (longer, longer.partition("/")[2])
+
+
+class RepositoryLookup[T]:
+    """Finds the items whose address names a given repository, without comparing it with every address."""
+
+    def __init__(self, items: Iterable[tuple[str, T]]) -> None:
+        self._by_name: dict[str, list[tuple[str, T]]] = {}
+        for address, item in items:
+            self.add(address, item)
+
+    def add(self, address: str, item: T) -> None:
+        """Add an item after all others."""
+        if address:
+            self._by_name.setdefault(_get_repository_name(address), []).append((address, item))
+
+    def find(self, address: str) -> Iterator[T]:
+        """Yield the items for which ``is_same_repository`` holds, in their given order."""
+        named = self._by_name.get(_get_repository_name(address), ())
+        return (item for other, item in named if is_same_repository(other, address))
+
+
+def _get_repository_name(address: str) -> str:
+    return normalize_repository_address(address).rpartition("/")[2]

@@ -19,6 +19,8 @@ from swoosh.proposal import FIELD_HEADERS
 
 SHIM_KEY_PREFIX = "shim:"
 _HEADERS_FORBIDDING_BODY_EDITS = ("X-HMMM-Signature", "Content-Encoding")
+_WHOOSH_PATH_PREFIXES = ("/api/v1/", "/webhooks/", "//api/v1/", "//webhooks/")
+"""A caller sends the second slash if its base URL ends with one."""
 _NDJSON_CONTENT_TYPE = "application/x-ndjson"
 _FIELDS_RENEWED_ON_RETRY = frozenset({"hlc", "window_id"})
 
@@ -70,13 +72,18 @@ class AmendedRequest(NamedTuple):
     own: dict[str, str]
 
 
+def is_whoosh_route(path: str) -> bool:
+    """Return whether a node may pass a request for ``path`` on to a WHOOSH."""
+    return path.startswith(_WHOOSH_PATH_PREFIXES) or path in ("/command", "/admin/health/details")
+
+
 def get_place_for_added_fields(path: str) -> Place:
     """Return where a POST to ``path`` expects an added idempotency key, HLC and window: in headers, in the body, or
     nowhere.
     """
     if path in ("/transition", "/transitions"):
         return Place.BODY
-    return Place.HEADERS if path.startswith(("/api/v1/", "/webhooks/")) else Place.NOWHERE
+    return Place.HEADERS if path.startswith(_WHOOSH_PATH_PREFIXES) else Place.NOWHERE
 
 
 def add_missing_request_fields(call: OriginalRequest, source: FieldValueSource) -> AmendedRequest:

@@ -36,6 +36,7 @@ from swoosh.client.additions import (
     Place,
     add_missing_request_fields,
     get_place_for_added_fields,
+    is_whoosh_route,
 )
 from swoosh.client.responders import Responder, ResponderTracker, describe_other_responder
 from swoosh.client.retry import AttemptStatus, Policy, RetryBackoff
@@ -230,7 +231,7 @@ class Shim:
         may_be_applied = False
         dropped = set[str]()
         while True:
-            is_standalone = place is not Place.HEADERS or await self.standalone.is_standalone(probe)
+            is_standalone = not is_whoosh_route(call.path) or await self.standalone.is_standalone(probe)
             amended = await self._add_missing_fields(call, key, dropped, ask_window)
             result = await self._send_attempt(send, amended, deadline, may_reach_whoosh=not is_standalone)
             if outage := self._describe_outage(call.path, result):

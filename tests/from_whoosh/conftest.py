@@ -7,6 +7,7 @@ from urllib.parse import unquote
 import msgspec
 import pytest
 
+from cluster.from_whoosh.batches import time_event_by_wall_clock
 from cluster.from_whoosh.comparison import ShadowComparison
 from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_event
 from cluster.from_whoosh.fields import FieldDifference
@@ -90,7 +91,7 @@ class Pair:
         event = translate_request_to_event(
             MirroredRequest(self.now_ms - late_ms, "POST", path, msgspec.json.encode(said)), DISABLED_WHOOSH_SETTINGS
         )
-        self.comparison.enqueue_events([event] if event else [])
+        self.comparison.enqueue_events([time_event_by_wall_clock(event, self.clock)] if event else [])
 
     def _event(self, path: str, said: Mapping[str, Any]) -> WhooshWriteRequest:
         parts = path.split("/")

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from cluster.from_whoosh.batches import MirroredRequestBatch
 from cluster.from_whoosh.event import MirroredEvent
 from cluster.from_whoosh.fields import FieldDifference
 from cluster.from_whoosh.legacy import WhooshReadError
@@ -239,9 +240,9 @@ async def test_an_issue_that_a_node_of_an_earlier_release_reports_is_no_differen
     pair.post(PROJECTS, ATLAS)
     pair.post(INGEST, {"project_id": "atlas", "issue": issue(1)}, copied=False)
     inputs = {"sources": [issue(1)["html_url"]]}
-    pair.comparison.enqueue_events(
-        [MirroredEvent("INGESTION_SOURCES_RESOLVED", inputs, project="atlas", at_ms=pair.now_ms)]
-    )
+    event = MirroredEvent("INGESTION_SOURCES_RESOLVED", inputs, project="atlas", part="ingestion", at_ms=pair.now_ms)
+    batch = MirroredRequestBatch((event,))
+    pair.comparison.enqueue_events(pair.comparison.ledger.receive_batch("n2", batch, is_own=False))
     assert await pair.rounds() == []
 
 

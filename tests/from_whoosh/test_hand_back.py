@@ -62,6 +62,8 @@ async def test_a_release_that_whoosh_has_missed_is_handed_back(systems, steps, w
     assert systems.at_whoosh == ("claimed", "ada")
     assert "given back by ada" in await systems.run("hand-back")
     assert systems.at_whoosh == wanted
+    announced = (await systems.node.plugins[0].mirror.drain_queue_into_batch()).optional
+    assert len(announced) == 1 + len(steps), "so the comparison expects these changes"
 
 
 async def test_a_claim_under_the_old_id_stays(systems):

@@ -49,3 +49,15 @@ async def test_common_shapes_and_pages_are_read_whole(respond):
 async def test_anything_else_is_an_error(document, reason):
     with pytest.raises(WhooshReadError, match=reason):
         await read_tasks(lambda *_: document)
+
+
+async def test_a_list_that_grows_while_it_is_read_has_every_row_that_it_had_before():
+    rows = [{"id": f"old-{number}"} for number in range(25)]
+
+    async def read(path):
+        offset = int(path.partition("&offset=")[2] or 0)
+        page = {"tasks": rows[offset : offset + 10], "total": len(rows), "limit": 10}
+        rows.insert(0, {"id": f"new-{len(rows)}"})
+        return page
+
+    assert [row["id"] for row in await read_all_pages(read, "tasks")] == [f"old-{number}" for number in range(25)]

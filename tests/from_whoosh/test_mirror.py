@@ -7,8 +7,9 @@ import msgspec
 import pytest
 
 from cluster.from_whoosh import legacy, mirror
+from cluster.from_whoosh.batches import MirroredRequestBatch
 from cluster.from_whoosh.legacy import WhooshReadError
-from cluster.from_whoosh.mirror import MirroredRequestBatch, RequestMirror
+from cluster.from_whoosh.mirror import RequestMirror
 from cluster.from_whoosh.record import ApiPartComparisonSummary, WhooshComparisonResults, build_empty_summary
 from cluster.providers.whoosh_settings import WhooshSettings
 from tests.helpers.node.unreplicated_node import UnreplicatedNode
@@ -74,7 +75,7 @@ async def test_a_full_queue_drops_copies_and_says_so(
     made = node.plugins[0].mirror
     for _ in range(5):
         assert (await ask.post("/shadow/mirror/api/v1/councils/atlas/claims", CLAIM)).status == 204
-    made.add_batch_to_comparison(await made.drain_queue_into_batch())
+    made.add_batch_to_comparison(await made.drain_queue_into_batch(), node.config.node_id)
     assert made.record.gap == "3 requests came faster than they could be processed"
     assert made.summary["council"].incomplete
 
@@ -97,7 +98,7 @@ class Leader:
     async def send(self, peer: str, path: str, body: AsyncIterator[bytes]) -> tuple[int, bytes]:
         assert (peer, path) == ("n2", "/peer/shadow")
         self.mirror.add_batch_to_comparison(
-            msgspec.msgpack.decode(b"".join([part async for part in body]), type=MirroredRequestBatch)
+            msgspec.msgpack.decode(b"".join([part async for part in body]), type=MirroredRequestBatch), "follower"
         )
         return 200, msgspec.msgpack.encode(self.mirror.record)
 

@@ -310,4 +310,4 @@ async def test_work_that_reaches_whoosh_past_the_nodes_is_named(pair):
     await pair.rounds(10)
     [risk] = retirement.find_comparison_risks(pair.record)
     assert "has changed atlas" in risk.problem and "saw no request to WHOOSH" in risk.problem
-    assert risk.advice.startswith("nothing if `swoosh whoosh hand-back` made the change")
+    assert risk.advice.startswith("see `swoosh shadow report`")

@@ -25,7 +25,7 @@ from tests.from_whoosh.conftest import issue, replacing
 from tests.helpers.common.web import served
 from tests.helpers.node.unreplicated_node import UnreplicatedNode
 from tests.helpers.standins.issues import SECRET_KEYS, Issue, delivery
-from tests.helpers.standins.whoosh import hangs_up, says, whoosh
+from tests.helpers.standins.whoosh import hangs_up, is_well, says, whoosh
 from tests.http.conftest import Caller, Serve
 
 PROJECT = {"project_id": "atlas", "project_brief": "b", "core_roles": ["lead"]}
@@ -402,3 +402,25 @@ async def test_each_sign_of_life_is_sent_on_but_not_its_copy(legacy, serve):
     for headers in ({}, {}, {"Idempotency-Key": "1"}, {"Idempotency-Key": "1"}):
         await ask.post("/api/v1/agents/ada/status", {"status": "busy"}, headers=headers)
     assert len(legacy.heard) == 4
+
+
+@pytest.mark.parametrize(
+    ("mode", "fault", "compared", "optional"),
+    [
+        ("shadow", is_well, 1, []),
+        ("shadow", says(429), 0, []),
+        ("shadow", says(401), 0, []),
+        ("shadow", says(502), 0, [True]),
+        ("shadow", hangs_up, 0, [True]),
+        ("swoosh", says(401), 1, []),
+        ("swoosh", hangs_up, 0, [True]),
+        ("legacy", is_well, 0, [False]),
+    ],
+)
+async def test_a_request_is_compared_only_if_whoosh_has_decided_it(serve, mode, fault, compared, optional):
+    async with whoosh() as theirs:
+        theirs.faults = [fault]
+        node = replacing(theirs.url, **({} if mode == "swoosh" else {"council": mode}))
+        await (await serve(node)).post("/api/v1/projects", PROJECT, checked=False)
+        batch = await node.plugins[0].mirror.drain_queue_into_batch()
+        assert (len(batch.events), [each.is_in_doubt for each in batch.optional]) == (compared, optional)

@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from cluster.from_whoosh.record import WhooshComparisonResults
 
 
-REPLAY_COMPARISON_ROUNDS = 3
 """Is the number of comparison rounds that `swoosh shadow replay` runs against WHOOSH.
 
 The first round finds the differences, the second counts them, and the third confirms that no further differences
@@ -82,8 +81,10 @@ def replay(file: Path, url: str, statuses: tuple[str, ...], html: Path | None, t
     """
     from cluster.config import packaged_chart
     from cluster.from_whoosh import golden
+    from cluster.from_whoosh.batches import time_event_by_wall_clock
     from cluster.from_whoosh.comparison import GRACE_PERIOD_MS, ShadowComparison
     from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_event
+    from cluster.from_whoosh.mirror import ROUND_INTERVAL_SECONDS
     from cluster.from_whoosh.record import WhooshComparisonResults
     from cluster.providers.whoosh_settings import WhooshSettings
     from cluster.runtime.clock import SystemClock
@@ -97,24 +98,27 @@ def replay(file: Path, url: str, statuses: tuple[str, ...], html: Path | None, t
 
     async def compare(requests: list[golden.HttpExchange]) -> WhooshComparisonResults:
         clock = SystemClock()
-        comparison = ShadowComparison(packaged_chart(), WhooshComparisonResults(), clock, from_nothing=True)
+        comparison = ShadowComparison(
+            packaged_chart(), WhooshComparisonResults(), clock, patience_ms=0, from_nothing=True
+        )
         now_ms = clock.wall_us() // 1000
         for number, each in enumerate(requests):
-            at_ms = each.at_ms or now_ms - (len(requests) - number) * GRACE_PERIOD_MS
+            at_ms = min(each.at_ms, now_ms) or now_ms - (len(requests) - number) * GRACE_PERIOD_MS
             copy = MirroredRequest(at_ms, each.method, each.path, each.body.encode())
             try:
                 event = translate_request_to_event(copy, whoosh) if copy.may_change_projects else None
-                comparison.enqueue_events([event] if event else [])
+                comparison.enqueue_events([time_event_by_wall_clock(event, clock)] if event else [])
             except Malformed as error:
                 comparison.record = comparison.record.with_untranslatable_request_added(
                     f"{each.method} {each.path}", at_ms, error.reason
                 )
         async with open_request_sender(url, token, on_cluster_answer=refuse_cluster) as ask:
             read_whoosh = build_document_reader(ask, "WHOOSH", "pass a token that WHOOSH accepts with --token-file")
-            for number in range(REPLAY_COMPARISON_ROUNDS):
-                await comparison.run_comparison_round(
-                    read_whoosh, now_ms + number * GRACE_PERIOD_MS, whoosh.status_meanings
-                )
+            while True:
+                await comparison.run_comparison_round(read_whoosh, clock.wall_us() // 1000, whoosh.status_meanings)
+                if comparison.read_error or comparison.has_nothing_left_to_compare:
+                    break
+                await clock.sleep(ROUND_INTERVAL_SECONDS)
         if comparison.read_error:
             exit_with_error(str(comparison.read_error))
         return comparison.record

@@ -17,6 +17,7 @@ from cluster.runtime.paths import exists
 from swoosh.text import replace_unprintable
 
 if TYPE_CHECKING:
+    from cluster.from_whoosh.golden import RequestSender
     from cluster.from_whoosh.inventory import MigrationSystemData
     from cluster.from_whoosh.legacy import DocumentReader
     from cluster.from_whoosh.move import StepResults, TaskDestination
@@ -151,7 +152,7 @@ async def _copy_missing_data(
                 )
                 results = dict.fromkeys(due, "")
             else:
-                send = send_to_cluster if to_cluster else send_to_whoosh
+                send = send_to_cluster if to_cluster else _announce_requests(send_to_whoosh, send_to_cluster)
                 await move.copy_missing_items(source_data, target, send, results, to, None if to_cluster else cluster)
         except BaseException as error:  # also if the user interrupts it
             if results:
@@ -168,6 +169,25 @@ async def _copy_missing_data(
     if is_whole and not results:
         print_message("nothing is missing from these lists")
     return results
+
+
+def _announce_requests(send_to_whoosh: RequestSender, send_to_cluster: RequestSender) -> RequestSender:
+    """Return a sender that first tells the cluster of each request, so that its comparison expects the change."""
+    from cluster.from_whoosh.golden import HttpExchange
+    from cluster.from_whoosh.legacy import HAND_BACK_PATH_PREFIX
+
+    is_heard = True
+
+    async def send(request: HttpExchange) -> HttpExchange:
+        nonlocal is_heard
+        if is_heard:
+            answer = await send_to_cluster(HttpExchange(HAND_BACK_PATH_PREFIX + request.path, "POST", request.body))
+            is_heard = answer.status not in (401, 403, 404, 501)  # a node of 0.14.0 responds with 404
+            if answer.status in (401, 403):
+                print_message("The token lacks the role admin, so the comparison will report these changes.")
+        return await send_to_whoosh(request)
+
+    return send
 
 
 async def _read_whoosh(whoosh: DocumentReader, cluster: DocumentReader) -> MigrationSystemData:

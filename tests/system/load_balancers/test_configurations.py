@@ -47,7 +47,7 @@ class StandInNodes:
 
     async def respond(self, request):
         body = await request.read()
-        match request.path:
+        match request.path.replace("//api/", "/api/"):
             case "/health/ready" | "/leader":
                 return web.Response(status=200 if self.is_ready else 503)
             case "/health/standalone":
@@ -151,12 +151,12 @@ async def test_not_applied_is_said_only_of_a_first_try(nodes, http):
     assert nodes.writes == 2
 
 
-async def claim_at_dying_node(nodes, http, method="POST"):
+async def claim_at_dying_node(nodes, http, method="POST", base=""):
     """Return whether the claim has succeeded, and how often the nodes have got it."""
     nodes.claims = 0
     options = {"data": b"{}", "headers": {"Idempotency-Key": "k"}, "middlewares": [build_single_attempt_middleware()]}
     try:
-        async with http.request(method, "/api/v1/tasks/7/claim", **options) as answer:
+        async with http.request(method, URL.build(path=f"{base}/api/v1/tasks/7/claim"), **options) as answer:
             return answer.ok, nodes.claims
     except aiohttp.ServerDisconnectedError:  # HAProxy passes the end of a reused connection on
         return False, nodes.claims
@@ -164,8 +164,8 @@ async def claim_at_dying_node(nodes, http, method="POST"):
 
 @pytest.mark.parametrize("has_whoosh", [True])
 async def test_a_write_that_may_have_reached_whoosh_is_not_repeated(nodes, http):
-    for method in ("POST", "PUT"):
-        assert await claim_at_dying_node(nodes, http, method) == (False, 1)
+    for method, base in (("POST", ""), ("PUT", ""), ("POST", "/")):
+        assert await claim_at_dying_node(nodes, http, method, base) == (False, 1)
 
 
 @pytest.mark.parametrize(
@@ -181,7 +181,7 @@ async def test_without_whoosh_a_write_on_its_routes_is_repeated(nodes, http):
 @pytest.mark.parametrize("has_whoosh", [True, False])
 async def test_a_slow_response_is_awaited_only_from_whoosh(nodes, http, has_whoosh):
     await asyncio.sleep(2)  # several rounds of probes
-    async with http.post("/api/v1/projects", data=b"{}") as answer:
+    async with http.post(URL.build(path="//api/v1/projects"), data=b"{}") as answer:
         assert (answer.status == 200) == has_whoosh
     assert nodes.claims == 1 or not has_whoosh
 
