@@ -132,16 +132,16 @@ class PeerHttp:
 
     async def send(self, peer: str, path: str, body: AsyncIterable[bytes] | None) -> tuple[int, bytes]:
         """Return the status and the body of the response. Raise UnreachableError if the connection fails."""
-        assert body is not None, "no member is asked by GET here"
         context = self._context
         headers = self._headers
         await self._connect_to_peer(peer)
-        sent = b"".join([part async for part in body])
+        sent = b"" if body is None else b"".join([part async for part in body])
+        method = "GET" if body is None else "POST"
         count = self._count
         server = context.servers.get(peer)
         if server is None:
             raise UnreachableError(f"{peer}: the connection was closed")
-        data = await server.send_request(encode_request("POST", path, headers, sent), member=self._me)
+        data = await server.send_request(encode_request(method, path, headers, sent), member=self._me)
         await self._clock.sleep(self._draw_latency(peer, "back", count))
         await self._wait_until_packets_pass(peer)
         if not data:

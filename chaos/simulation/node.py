@@ -21,6 +21,7 @@ from cluster.http.request import ListenerLimits
 from cluster.integrity import verify
 from cluster.node.node import Node
 from cluster.node.parts import NodeDependencies, NodeIntervals
+from cluster.node.plugin import NodePlugin
 from cluster.raft import install
 from cluster.raft.journal import Journal, decode_journal_meta
 from cluster.raft.retention import LogRetentionLimits
@@ -157,6 +158,10 @@ class NodeHost(Host["NodeProcess"]):
             members={name: (name, 1) for name in sorted(self.configured)},
         )
 
+    def build_plugins(self, process: NodeProcess, peers: PeerHttp) -> list[NodePlugin]:
+        """Return the plugins of a process, whose node has been built."""
+        return []
+
     # --- faults of the disk -------------------------------------------------------------------------------------------
 
     def free_bytes(self) -> int:
@@ -238,6 +243,7 @@ class NodeProcess(Process):
         plan = self._context.plan
         host.disk.check_log()
         install.finish_snapshot_install(host.place, host.witness, cluster_id=context.cluster_id, node=self.name)
+        peers = PeerHttp(context, self.name, self.clock, read_bootstrap(host.kv))
         parts = NodeDependencies(
             clock=self.clock,
             entropy=SeededEntropy(f"{plan.seed}/{self.name}/{host.starts}"),
@@ -249,7 +255,7 @@ class NodeProcess(Process):
             place=host.place,
             purger=MemoryErasurePurger(host.kv),
             transport=self.transport,
-            peers=PeerHttp(context, self.name, self.clock, read_bootstrap(host.kv)),
+            peers=peers,
             send=OutsideHttp(context, self._call_outside_system, self.clock, (self.name, host.starts)).send,
             events=host.open_event_history(self.clock),
             free_bytes=host.free_bytes,
@@ -267,6 +273,7 @@ class NodeProcess(Process):
         )
         self.node = Node(host.build_config(), context.genesis, host.build, parts, pace=pace)
         self.raft = self.node.raft
+        self.node.plugins = host.build_plugins(self, peers)
         _, self._public = await http.start_app(build_public_app(self.node, Metrics(host.build), ListenerLimits()))
         _, self._peer = await http.start_app(build_peer_app(self.node))
         host.observer.on_start(self)

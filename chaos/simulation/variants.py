@@ -23,6 +23,9 @@ from chaos.simulation.checks import CRASH, Checks
 from chaos.simulation.members import mutants as member_mutants
 from chaos.simulation.members import plan as member_plan
 from chaos.simulation.members import run as member_run
+from chaos.simulation.migration import bugs as migration_bugs
+from chaos.simulation.migration import plan as migration_plan
+from chaos.simulation.migration import run as migration_run
 from chaos.simulation.operations import mutants as operation_mutants
 from chaos.simulation.operations import plan as operation_plan
 from chaos.simulation.operations import run as operation_run
@@ -97,7 +100,15 @@ BOOTSTRAPS = SimulationVariant(
 WHOOSH = SimulationVariant(
     "--whoosh", "whoosh-", whoosh_plan.generate_plan, whoosh_run.run_plan, whoosh_bugs.MUTANTS, whoosh_run.EXPECTED
 )
-FLAGGED_VARIANTS = (AGENTS, BOOTSTRAPS, COUNCILS, MEMBERS, OPERATIONS, WHOOSH)
+MIGRATION = SimulationVariant(
+    "--migration",
+    "migration-",
+    migration_plan.generate_plan,
+    migration_run.run_plan,
+    migration_bugs.MUTANTS,
+    migration_run.EXPECTED,
+)
+FLAGGED_VARIANTS = (AGENTS, BOOTSTRAPS, COUNCILS, MEMBERS, MIGRATION, OPERATIONS, WHOOSH)
 ALL_MUTANTS = {name: mutant for each in (NODES, *FLAGGED_VARIANTS) for name, mutant in each.mutants.items()}
 _broken_invariants: list[str] = []
 """Holds the violations that the reducer's own checker has found in this run. To a client, they look like crashes."""

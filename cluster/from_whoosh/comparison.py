@@ -288,8 +288,8 @@ class ShadowComparison:
     def _excuse_if_before_project(self, timed: TimedEvent, project: str) -> TimedEvent:
         """Make an ingestion optional if WHOOSH may have refused it only because its project did not exist yet."""
         created_ms = self._created_ms.get(project)
-        was_accepted = timed.event.status and not timed.event.was_refused
-        if timed.is_optional or was_accepted or created_ms is None or timed.sent_ms > created_ms + CONCURRENT_WINDOW_MS:
+        is_later = created_ms is None or timed.sent_ms > created_ms + CONCURRENT_WINDOW_MS
+        if is_later or timed.is_optional or timed.event.was_accepted:
             return timed
         self._count_compared([timed.event])
         return timed._replace(is_optional=True)

@@ -104,6 +104,11 @@ class MirroredEvent(msgspec.Struct, frozen=True):
     is_in_doubt: bool = False
 
     @property
+    def was_accepted(self) -> bool:
+        """Return whether WHOOSH is known to have accepted the request."""
+        return HTTPStatus.OK <= self.status < HTTPStatus.MULTIPLE_CHOICES
+
+    @property
     def was_refused(self) -> bool:
         """Return whether WHOOSH is known to have refused the request."""
         return HTTPStatus.BAD_REQUEST <= self.status < HTTPStatus.INTERNAL_SERVER_ERROR
@@ -182,6 +187,22 @@ def apply_shadow_event(chart: Chart, name: str, regions: ProjectRegions, event: 
     return ShadowEventResult(
         _rename_task(state.as_project(outcome.project.regions), _PLACEHOLDER_TASK_ID, event.task_name), ""
     )
+
+
+def is_repeated_in(regions: ProjectRegions, event: MirroredEvent) -> bool:
+    """Return whether a shadow project already has what ``event`` asks for.
+
+    Both systems accept such a repeated request, but a shadow project refuses it, since it remembers no requests.
+    """
+    if event.transition == "COUNCIL_ROLE_CLAIMED":
+        claim = regions.council.claims.get(event.inputs["role"])
+        return claim is not None and claim.principal == event.principal
+    if not event.transition.startswith("EXECUTION_TASK_"):
+        return regions.meta.phase != "ABSENT"
+    task = regions.tasks.entries.get(event.task_name)
+    if task is None:
+        return False
+    return event.transition == "EXECUTION_TASK_RELEASED" if task.state == "OPEN" else task.owner == event.principal
 
 
 def _rename_task(regions: ProjectRegions, old: str, new: str) -> ProjectRegions:

@@ -1,13 +1,14 @@
 """Searches for an order of requests in which SWOOSH's rules lead to the state that WHOOSH shows.
 
 This is a check of linearizability for one task or project. A request precedes another only if it was answered well
-before that one was sent. The order of their times usually fits, so it is tried first.
+before that one was sent. The order of their times usually fits, so it is tried first. An order in which SWOOSH decides a
+request otherwise than WHOOSH is known to have done cannot be WHOOSH's order.
 """
 
 from collections.abc import Callable, Hashable, Sequence
 from typing import NamedTuple
 
-from cluster.from_whoosh.event import MirroredEvent, ShadowEventResult
+from cluster.from_whoosh.event import MirroredEvent, ShadowEventResult, is_repeated_in
 from cluster.from_whoosh.fields import FieldDifference, collect_compared_values, find_differences
 from cluster.runtime.clock import Clock
 from swoosh.state import ProjectRegions
@@ -73,11 +74,11 @@ class OrderSearch:
 
     async def explain(self, here: ProjectRegions, clock: Clock) -> Explanation:
         """Return the best explanation that begins with SWOOSH's state ``here``. Other work runs between the steps."""
-        best = await self._apply_in_order_of_time(here, clock)
+        best, is_possible = await self._apply_in_order_of_time(here, clock)
         optional = frozenset(number for number, each in enumerate(self._events) if each.is_optional)
         stack = [_Position(here, frozenset(), optional)]
         visited = set[Hashable]()
-        while stack and best.differences:
+        while stack and (best.differences or not is_possible):
             if self._steps > STEPS_MAX:
                 return best._replace(is_certain=False)
             position = stack.pop()
@@ -88,16 +89,21 @@ class OrderSearch:
             position, following = await self._expand(position, values, clock)
             if self._required <= position.applied | position.excused:
                 differences = self._find_differences(position.regions)
-                if len(differences) < len(best.differences):
+                if len(differences) < len(best.differences) or not is_possible:
                     best = best._replace(regions=position.regions, differences=differences)
+                    is_possible = True
             stack += reversed(sorted(following, key=lambda each: len(self._find_differences(each.regions))))
         return best
 
     def _find_differences(self, regions: ProjectRegions) -> list[FieldDifference]:
         return find_differences(self._project, regions, self._there)
 
-    async def _apply_in_order_of_time(self, here: ProjectRegions, clock: Clock) -> Explanation:
-        """Return the state after the required events. The refusals also cover the recent events."""
+    async def _apply_in_order_of_time(self, here: ProjectRegions, clock: Clock) -> tuple[Explanation, bool]:
+        """Return the state after the required events, and whether WHOOSH may have had this order.
+
+        The refusals also cover the recent events.
+        """
+        is_possible = True
         refusals = []
         after_required = here
         recent = [n for n, each in enumerate(self._events) if n not in self._required and not each.is_optional]
@@ -105,9 +111,12 @@ class OrderSearch:
             await clock.sleep(0)
             event = self._events[number].event
             here, refusal = self._apply(here, event)
+            if refusal and number in self._required and _is_wrongly_refused(here, event):
+                is_possible = False
             refusals += [f"SWOOSH refuses {event.request}: {refusal}"] if refusal else []
             after_required = here if number in self._required else after_required
-        return Explanation(after_required, self._find_differences(after_required), refusals[-REFUSALS_KEPT_MAX:])
+        differences = self._find_differences(after_required)
+        return Explanation(after_required, differences, refusals[-REFUSALS_KEPT_MAX:]), is_possible
 
     async def _expand(self, position: _Position, values: Hashable, clock: Clock) -> tuple[_Position, list[_Position]]:
         """Excuse the events that would change nothing now, and return the positions to which the others lead."""
@@ -122,10 +131,12 @@ class OrderSearch:
                     continue
                 await clock.sleep(0)
                 self._steps += 1
-                after = self._apply(position.regions, event).regions
+                after, refusal = self._apply(position.regions, event)
+                if refusal and _is_wrongly_refused(position.regions, event):
+                    continue
                 if after is position.regions or collect_compared_values(after) == values:
                     excused.add(number)
-                elif not event.was_refused:  # where SWOOSH would accept it, WHOOSH cannot have had it
+                elif not event.was_refused:
                     results[number] = after
         position = position._replace(excused=frozenset(excused))
         following = [_Position(after, position.applied | {each}, position.excused) for each, after in results.items()]
@@ -141,3 +152,8 @@ class OrderSearch:
         return [
             number for number, each in left.items() if each.sent_ms <= latest_ms and each.answered_ms >= earliest_ms
         ]
+
+
+def _is_wrongly_refused(regions: ProjectRegions, event: MirroredEvent) -> bool:
+    """Return whether SWOOSH, which refuses ``event`` in this state, thereby contradicts WHOOSH's response."""
+    return event.was_accepted and not is_repeated_in(regions, event)

@@ -67,6 +67,8 @@ class SimulatedWhoosh:
         self._clock = clock
         self.asked = 0
         """The number of requests received."""
+        self.tagged_requests: list[tuple[str, int]] = []
+        """Holds the value and the time of arrival of each header `X-Chaos-Request`, for `swoosh chaos`."""
         self.watchers: set[asyncio.Queue[WhooshWriteRequest]] = set()
         self._held_back: list[WhooshWriteRequest] = []
 
@@ -162,7 +164,7 @@ def build_whoosh_app(
     ``polled`` repositories. ``peers`` are the multiaddrs of agents that it knows without a registration.
     """
     records = whoosh.records
-    app = web.Application(middlewares=[_build_request_counting_middleware(whoosh)])
+    app = web.Application(middlewares=[_build_request_counting_middleware(whoosh, clock)])
     for path, kind in EVENT_KIND_BY_PATH.items():
         app.router.add_post(path, _build_write_request_handler(whoosh, kind))
     app.router.add_post("/webhooks/gitea", _build_webhook_handler(whoosh))
@@ -205,6 +207,7 @@ def build_whoosh_app(
     for path in ("/health", "/api/v1/status", "/admin/health/details"):
         get(path, lambda _: WhooshJsonResponse(200, {"status": "ok", "service": "whoosh", "version": "simulated"}))
     add_control_routes(app, whoosh)
+    get("/control/requests", lambda _: WhooshJsonResponse(200, {"requests": whoosh.tagged_requests}))
 
     async def offering(_: web.Application) -> AsyncIterator[None]:
         loops = [
@@ -227,10 +230,12 @@ def _select_page(ids: list[str], request: web.Request) -> list[str]:
     return rest[: int(limit)] if limit.isdecimal() else rest
 
 
-def _build_request_counting_middleware(whoosh: SimulatedWhoosh) -> Any:
+def _build_request_counting_middleware(whoosh: SimulatedWhoosh, clock: Clock) -> Any:
     @web.middleware
     async def count(request: web.Request, handler: Callable[..., Awaitable[web.StreamResponse]]) -> web.StreamResponse:
-        whoosh.asked += request.path != "/control"
+        whoosh.asked += not request.path.startswith("/control")
+        if tag := request.headers.get("X-Chaos-Request"):
+            whoosh.tagged_requests.append((tag, clock.wall_us() // 1000))
         return await handler(request)
 
     return count

@@ -136,6 +136,14 @@ async def test_a_real_difference_is_found_among_many_racing_agents(cluster):
     assert await cluster.run() == (1, 0)
 
 
+async def test_a_request_that_whoosh_accepts_and_loses_is_not_explained_by_another_order(cluster):
+    cluster.one.post(CLAIM, ADA, seconds=0)
+    cluster.pair.whoosh.behaviour = WhooshFaultSettings(("lost",))
+    cluster.other.post(COMPLETE, RELEASE | {"status": "completed"})
+    await cluster.run()
+    assert ("DONE", "CLAIMED") in [(each.here, each.there) for each in cluster.pair.record.examples]
+
+
 async def test_a_task_that_never_rests_is_compared(cluster):
     for _ in range(12):
         for _ in range(5):

@@ -152,7 +152,7 @@ async def _copy_missing_data(
                 )
                 results = dict.fromkeys(due, "")
             else:
-                send = send_to_cluster if to_cluster else _announce_requests(send_to_whoosh, send_to_cluster)
+                send = send_to_cluster if to_cluster else announce_requests(send_to_whoosh, send_to_cluster)
                 await move.copy_missing_items(source_data, target, send, results, to, None if to_cluster else cluster)
         except BaseException as error:  # also if the user interrupts it
             if results:
@@ -171,7 +171,7 @@ async def _copy_missing_data(
     return results
 
 
-def _announce_requests(send_to_whoosh: RequestSender, send_to_cluster: RequestSender) -> RequestSender:
+def announce_requests(send_to_whoosh: RequestSender, send_to_cluster: RequestSender) -> RequestSender:
     """Return a sender that first tells the cluster of each request, so that its comparison expects the change."""
     from cluster.from_whoosh.golden import HttpExchange
     from cluster.from_whoosh.legacy import HAND_BACK_PATH_PREFIX
@@ -197,7 +197,7 @@ async def _read_whoosh(whoosh: DocumentReader, cluster: DocumentReader) -> Migra
     data = await inventory.read_data_for_migration(whoosh)
     rollout = await cluster("/rollout") if data.listed.get(inventory.RowKind.TASKS) else None
     data = data.select_tasks_to_copy((rollout or {}).get("task_statuses", {}))
-    data = data._replace(decides_claims=_get_execution_mode(rollout) in ("legacy", "shadow"))
+    data = data._replace(decides_claims=get_execution_mode(rollout) in ("legacy", "shadow"))
     of_councils = [each async for each in accounting.find_council_omissions(whoosh, data)]
     for problem, advice in (*of_councils, *accounting.find_task_omissions(data)):
         print_message(replace_unprintable(f"{problem}; {advice}"))
@@ -215,10 +215,10 @@ async def _read_cluster(cluster: DocumentReader) -> MigrationSystemData:
             "Close those that WHOOSH still has as open, or its agents do them again."
         )
     rollout = await cluster("/rollout") if data.listed.get(inventory.RowKind.TASKS) else None
-    return data.select_tasks_to_copy({})._replace(decides_claims=_get_execution_mode(rollout) == "swoosh")
+    return data.select_tasks_to_copy({})._replace(decides_claims=get_execution_mode(rollout) == "swoosh")
 
 
-def _get_execution_mode(rollout: dict[str, Any] | None) -> str | None:
+def get_execution_mode(rollout: dict[str, Any] | None) -> str | None:
     """Return the mode of the part `execution`, or None if the cluster is not in front of a WHOOSH."""
     return rollout["routes"]["execution"] if rollout and rollout["replaces"] else None
 
