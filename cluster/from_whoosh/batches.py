@@ -97,6 +97,7 @@ class CopyLedger:
         self.members: Collection[str] = ()
         """Names the nodes that may send requests to WHOOSH."""
         self._senders: dict[str, _Sender] = {}
+        self._taken_until_ms: dict[str, float] = {}
         self._losses: deque[tuple[float, int]] = deque(maxlen=LOSSES_KEPT)
         self._starts_ms: deque[int] = deque(maxlen=LOSSES_KEPT)
 
@@ -138,9 +139,13 @@ class CopyLedger:
         sender.complete_ms = now_ms - TRANSIT_MS_MAX
         return [time_event_by_wall_clock(each, self._clock, TRANSIT_MS_MAX) for each in batch.events]
 
+    def note_events_taken(self) -> None:
+        """Note that the comparison has taken the events of all batches so far. Only these count as arrived."""
+        self._taken_until_ms = {member: sender.complete_ms for member, sender in self._senders.items()}
+
     def list_members_behind(self, time_ms: int) -> list[str]:
-        """List the members that may still send the copy of a request from before this uptime."""
-        return [each for each in self.members if each not in self._senders or self._senders[each].complete_ms < time_ms]
+        """List the members from which the copy of a request from before this uptime may still arrive."""
+        return [each for each in self.members if self._taken_until_ms.get(each, -float("inf")) < time_ms]
 
     def may_have_lost_copies(self, since_ms: int, until_ms: int, first_event_ms: int) -> bool:
         """Return whether WHOOSH may have applied a request between these uptimes whose copy will never arrive.

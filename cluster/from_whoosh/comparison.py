@@ -241,6 +241,7 @@ class ShadowComparison:
         assert self._listed is not None
         arrived = sorted(self._arrived, key=lambda each: not each.event.may_create_project)
         self._arrived = []
+        self.ledger.note_events_taken()
         for each in arrived:
             await self._clock.sleep(0)
             is_overdue = each.answered_ms + self._patience_ms <= self._listed.began_ms

@@ -83,9 +83,9 @@ class OrderSearch:
                 return best._replace(is_certain=False)
             position = stack.pop()
             values = collect_compared_values(position.regions)
-            if (values, position.applied) in visited:
+            if (key := (values, position.applied, position.excused)) in visited:
                 continue
-            visited.add((values, position.applied))
+            visited.add(key)
             position, following = await self._expand(position, values, clock)
             if self._required <= position.applied | position.excused:
                 differences = self._find_differences(position.regions)

@@ -98,6 +98,22 @@ async def test_a_late_copy_is_no_difference(cluster, late, seconds):
     assert (execution.compared, execution.clean_since_ms, execution.incomplete) == (2, clean_since_ms, False)
 
 
+async def test_a_batch_that_arrives_during_a_round_is_not_overlooked(cluster, monkeypatch):
+    cluster.other.is_silent = True
+    cluster.one.post(CLAIM, ADA)
+    cluster.other.post(COMPLETE, RELEASE)
+    await cluster.run(20)
+    read = cluster.pair.read
+
+    async def read_while_batch_arrives(path):
+        if "/councils/" in path:
+            cluster.other.send_batch()
+        return await read(path)
+
+    monkeypatch.setattr(cluster.pair, "read", read_while_batch_arrives)
+    assert await cluster.run() == (0, 0)
+
+
 async def test_a_real_difference_waits_for_a_silent_node_and_is_then_found(cluster):
     cluster.other.is_silent = True
     cluster.pair.whoosh.behaviour = WhooshFaultSettings(("changed",))
