@@ -85,7 +85,7 @@ test-all: $(STAMP) ## Run all checks and test suites, the long simulations and t
 	  '.ci/as-new-user test TESTS="-m \"slow or not system\""' \
 	  'make mutants' 'make sim KIND=bootstraps SEEDS=30' 'make compare-rules OPTIONS=--seeds=30' \
 	  'make sim KIND=agents SEEDS=64' 'make mutants KIND=agents' \
-	  $(foreach kind,members operations councils whoosh,'make sim KIND=$(kind) SEEDS=30' 'make mutants KIND=$(kind)')
+	  $(foreach kind,members operations councils whoosh migration,'make sim KIND=$(kind) SEEDS=30' 'make mutants KIND=$(kind)')
 
 ##@ More checks and tests
 
@@ -206,7 +206,7 @@ NODES ?= 3
 SIMULATION = $(BIN)/python -m chaos.simulation $(if $(KIND),--$(KIND))
 
 .PHONY: sim
-sim: $(STAMP) ## Simulate on virtual time, with faults chosen by a seed (KIND=members, bootstraps, operations, agents, councils or whoosh; FROM= SEEDS= NODES=)
+sim: $(STAMP) ## Simulate on virtual time, with faults chosen by a seed (KIND=members, bootstraps, operations, agents, councils, whoosh or migration; FROM= SEEDS= NODES=)
 	@$(SIMULATION) seeds --from $(FROM) --seeds $(SEEDS) --nodes $(NODES)
 
 # Directed tests find the bugs of two kinds, so those need no seeds.
@@ -295,6 +295,10 @@ replay: $(STAMP) ## Have scripted agents rebuild a repository's commits as tasks
 .PHONY: rehearsal
 rehearsal: $(STAMP) ## Rehearse replacing a simulated WHOOSH, rolling back and replacing it again, while leaders are killed
 	@$(BIN)/python -m chaos rehearsal
+
+.PHONY: load-balancer-migration
+load-balancer-migration: $(STAMP) ## Migrate 10,000 tasks and 2,000 projects under faults behind each load balancer; needs `make test-tools` (ONLY=haproxy, traefik, caddy or nginx)
+	@$(BIN)/python -m pytest -q -s -rs -m extended tests/system/load_balancers/test_migration.py $(if $(ONLY),-k $(ONLY))
 
 .PHONY: whoosh-traffic
 whoosh-traffic: $(STAMP) ## Send 15,000 issues and 30 agents through HAProxy to WHOOSH's routes, while leaders are killed (SIZE=small, SEED=)

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from chaos.acceptance.moves import TIDE_SECONDS
 from chaos.acceptance.replay import Replay, Step
+from cluster.chaos.migration.story import MigrationOutcome
 from cluster.chaos.result import AGENT_REQUESTS, ISSUE_EVENTS, judge_chaos_run, judge_whoosh_callers
 from cluster.chaos.run import RunObservations
 from swoosh import quorum
@@ -30,6 +31,7 @@ class Evidence:
         history_violations: what the checker has found in the callers' history.
         decisions: the Decision Records that BUBBLE has received, by project and sequence number.
         whoosh: what a run of `swoosh chaos` has observed, with WHOOSH's callers behind HAProxy.
+        migration: what `swoosh chaos --migration` has shown behind HAProxy.
     """
 
     replay: Replay
@@ -39,6 +41,7 @@ class Evidence:
     history_violations: Sequence[str]
     decisions: Mapping[tuple[str, int], Mapping[str, Any]]
     whoosh: RunObservations
+    migration: MigrationOutcome
 
 
 class Line(NamedTuple):
@@ -60,7 +63,7 @@ class Line(NamedTuple):
 
 
 def check_criteria(evidence: Evidence) -> list[Line]:
-    """Return a line for each criterion. The four invariants follow the second."""
+    """Return a line for each criterion. The four invariants follow the second, and the migration the fifth."""
     steps = evidence.replay.steps
     chaos = judge_chaos_run(*evidence.whoosh)
     invariants = list(_judge_invariants(steps))
@@ -73,24 +76,27 @@ def check_criteria(evidence: Evidence) -> list[Line]:
     timed = [each for each in steps if each.record.transition_name in _WINDOW_CLASSES]
     mistimed = [str(each) for each in timed if not _is_in_its_window(each)]
     unrecorded = [str(each) for each in steps if not _is_decision_complete(each, evidence.decisions.get(each.key))]
+    harms = [f"{each.kind}: {each.text}" for each in evidence.migration.violations]
+    migration = Line("   A migration does WHOOSH no harm", evidence.migration.writes_at_whoosh, "writes there", harms)
     return [
         Line("1. Replay is deterministic", len(steps), "post-state hashes on each node", [*_compare_hashes(evidence)]),
         Line("2. No invariant is violated", len(steps), "transitions and their callers' history", broken),
         *invariants,
         Line("3. REVIEW and REVERB keep their windows", len(timed), "steps and their guard logs", mistimed),
         Line("4. Decision Records are complete", len(steps), "records at BUBBLE", unrecorded),
-        _judge_drop_in_replacement(evidence.whoosh),
+        _judge_drop_in_replacement(evidence.whoosh, migration),
+        migration,
     ]
 
 
-def _judge_drop_in_replacement(observed: RunObservations) -> Line:
+def _judge_drop_in_replacement(observed: RunObservations, migration: Line) -> Line:
     title = "5. WHOOSH's callers work unchanged"
     what = "requests of agents and webhooks"
     if observed.run.whoosh is None:
         return Line(title, 0, what, observed.run.inconclusive)
     found = judge_whoosh_callers(observed.run.whoosh, observed.dumps)
     checked = found.counts.get(AGENT_REQUESTS, 0) + found.counts.get(ISSUE_EVENTS, 0)
-    return Line(title, checked, what, [*found.violations, *found.inconclusive])
+    return Line(title, checked, what, [*found.violations, *found.inconclusive, *migration.violations])
 
 
 def count_by_region(steps: Sequence[Step]) -> Counter[str]:

@@ -21,6 +21,8 @@ from chaos.live.servers import Authority, Sink
 from chaos.live.tools import require
 from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.local_faults import LOCAL_FAULTS
+from cluster.chaos.migration.live import MIGRATION_FAULTS, StageFaults, start_migration_site
+from cluster.chaos.migration.story import MigrationOutcome, WhooshSize
 from cluster.chaos.own_projects import ChaosExperiment
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, Plan, build_default_plan
 from cluster.chaos.programs import ExpectationFailed
@@ -36,7 +38,7 @@ PRESENCE_MS = 5_000
 SLOW_LICENSE_SECONDS = 10.0
 PATIENCE_SECONDS = 420.0
 _SIMULATED = (
-    "Simulated: all callers, among them WHOOSH's agents and their forge, and KACHING, BUBBLE, the MCP server and the "
+    "Simulated: all callers, among them WHOOSH's agents and their forge, and WHOOSH, KACHING, BUBBLE, the MCP server and the "
     "provisioner. The nodes, their disks and HAProxy were real."
 )
 
@@ -68,8 +70,13 @@ async def check_acceptance(transitions: int, seed: int, directory: Path) -> RunV
     return verdict
 
 
-async def collect_evidence(workload: Workload, whoosh_plan: Plan, seed: int, directory: Path) -> criteria.Evidence:
-    """Run the ``workload`` under faults, and then the callers of `swoosh chaos` on new nodes, by ``whoosh_plan``."""
+async def collect_evidence(
+    workload: Workload, whoosh_plan: Plan, seed: int, directory: Path, migration_faults: StageFaults = MIGRATION_FAULTS
+) -> criteria.Evidence:
+    """Run the ``workload`` under faults, and then the callers of `swoosh chaos` on new nodes, by ``whoosh_plan``.
+
+    Then migrate from a simulated WHOOSH on further nodes.
+    """
     require("haproxy")
     plan = Plan(steps=(*load("dead-servers").steps, *load("rolled-back-disk").steps), name="acceptance")
     async with prepare_cluster(plan, directory, seed=seed, windows=f"tidal:{TIDE_SECONDS}") as nemesis:
@@ -99,7 +106,17 @@ async def collect_evidence(workload: Workload, whoosh_plan: Plan, seed: int, dir
         history_violations=[*result.wrong, *result.accidents, *result.skipped],
         decisions=run.decisions,
         whoosh=await _run_chaos_behind_haproxy(whoosh_plan, seed, directory),
+        migration=await _migrate_behind_haproxy(migration_faults, seed, directory),
     )
+
+
+async def _migrate_behind_haproxy(faults: StageFaults, seed: int, directory: Path) -> MigrationOutcome:
+    print("Migrating from a simulated WHOOSH behind HAProxy, while nodes fail.", flush=True)
+    async with start_migration_site(seed, faults) as site:
+        with closing(Haproxy.of_nodes(directory, site.cluster.endpoints)) as haproxy:
+            haproxy.start()
+            site.via = haproxy.url
+            return await site.migrate(WhooshSize())
 
 
 async def _run_chaos_behind_haproxy(plan: Plan, seed: int, directory: Path) -> RunObservations:

@@ -12,7 +12,7 @@ import sys
 import uuid
 from collections.abc import Collection, Mapping
 from contextlib import closing, redirect_stdout
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -30,6 +30,9 @@ from cluster.chaos.leftovers import (
     list_unrepaired_leftovers,
 )
 from cluster.chaos.local_faults import LOCAL_FAULTS
+from cluster.chaos.migration.live import start_migration_site
+from cluster.chaos.migration.story import MigrationOutcome, WhooshSize
+from cluster.chaos.migration.summary import format_migration_summary
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.own_projects import ChaosExperiment
 from cluster.chaos.plan import FaultKind, FaultTarget, InvalidChaosPlan, Plan, build_default_plan, read_chaos_plan
@@ -52,6 +55,7 @@ from cluster.directory.platform_directory import PlatformDirectory
 from cluster.local_cluster.throwaway import remove_abandoned_folders
 from cluster.runtime.paths import exists
 from cluster.runtime.process import catch_stop_signals
+from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Client, ClientError, Key, Rejected
 from swoosh.client.tokens import (
     ReadCredential,
@@ -117,6 +121,11 @@ class _FinishedRun:
     help="A YAML file that lists faults. Default: a few common faults, each applied to the leader.",
 )
 @click.option(
+    "--migration",
+    is_flag=True,
+    help="Use the built-in plan that takes throwaway nodes and a simulated WHOOSH through a migration.",
+)
+@click.option(
     "--cluster",
     "directory",
     type=EXISTING_FOLDER,
@@ -167,6 +176,7 @@ class _FinishedRun:
 @output_option
 def chaos(
     plan_file: Path | None,
+    migration: bool,
     directory: Path | None,
     endpoints: tuple[str, ...],
     via: str | None,
@@ -189,6 +199,11 @@ def chaos(
 
     The exit code is 0 if all guarantees held, 1 if one was violated, and 3 if the run is inconclusive or cannot start.
     """
+    own_options = (directory, endpoints, via, commands, key, token_file, whoosh_token_file, webhook_secret_file)
+    if migration and (any(own_options) or whoosh_callers or plan_file or judge or repair or page):
+        raise click.UsageError("--migration has its own plan, nodes and summary, so add only --seed and --output")
+    if migration:
+        raise click.exceptions.Exit(_test_migration(random.randrange(10**6) if seed is None else seed, output))
     if judge and (plan_file or directory or endpoints or via or repair):
         raise click.UsageError("--judge reads only its file, so leave out the plan and the cluster")
     if judge:
@@ -247,6 +262,32 @@ def chaos(
     file = None if result.ending is RunVerdict.HELD else _keep_run(finished, page, token)
     _report_result(result, page, file, output)
     raise click.exceptions.Exit(result.ending)
+
+
+def _test_migration(seed: int, output: str) -> RunVerdict:
+    try:
+        with redirect_stdout(sys.stderr):
+            asyncio.run(_clean_up_earlier_runs(None))
+            outcome = asyncio.run(_migrate_until_interrupted(seed))
+    except (RunAborted, ExpectationFailed, OSError) as error:
+        exit_with_error(str(error), RunVerdict.INVALID)
+    if output == "json":
+        print_json({**asdict(outcome), "violations": [each._asdict() for each in outcome.violations], "seed": seed})
+    else:
+        click.echo(replace_unprintable("\n".join([*format_migration_summary(outcome), f"Seed:     {seed}"])))
+    return RunVerdict.VIOLATED if outcome.violations else RunVerdict.HELD
+
+
+async def _migrate_until_interrupted(seed: int) -> MigrationOutcome:
+    stopped = _watch_for_interruption()
+    print_message("Starting a simulated WHOOSH, and a throwaway cluster of 3 nodes in front of it.")
+    async with start_migration_site(seed) as site:
+        migrating = asyncio.create_task(site.migrate(WhooshSize()))
+        await asyncio.wait([migrating, stopped], return_when=asyncio.FIRST_COMPLETED)
+        if not migrating.done():
+            await cancel_and_wait([migrating])
+            raise RunAborted("the migration was interrupted, so it proves nothing")
+        return migrating.result()
 
 
 def _read_secret(file: Path | None) -> str | None:

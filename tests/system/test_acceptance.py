@@ -7,6 +7,9 @@ import pytest
 from msgspec.structs import replace as changed
 
 from chaos.acceptance import criteria, scenario
+from cluster.chaos.migration.checker import SENT_TWICE, MigrationViolation
+from cluster.chaos.migration.live import MIGRATION_FAULTS
+from cluster.chaos.migration.site import Stage
 from cluster.chaos.plan import FaultKind, MinimumTraffic, build_default_plan
 from swoosh.hlc import ZERO_HLC
 from tests.helpers.needs import needs
@@ -20,7 +23,8 @@ def evidence(tmp_path_factory):
     little = MinimumTraffic(per_second=0, acknowledged=5, reads=0)
     few = changed(build_default_plan([FaultKind.KILL]), callers=2, minimum=little, **patient)
     light = scenario.Workload(transitions=500, callers=4, projects=6, pause_seconds=0.1)
-    return asyncio.run(scenario.collect_evidence(light, few, 1, tmp_path_factory.mktemp("acceptance")))
+    one_freeze = {Stage.BYPASS: MIGRATION_FAULTS[Stage.BYPASS]}
+    return asyncio.run(scenario.collect_evidence(light, few, 1, tmp_path_factory.mktemp("acceptance"), one_freeze))
 
 
 def failing(evidence):
@@ -34,9 +38,9 @@ def with_step(evidence, transition, change):
     return replace(evidence, replay=evidence.replay._replace(steps=steps))
 
 
-def test_all_nine_lines_pass(evidence):
+def test_all_ten_lines_pass(evidence):
     lines = criteria.check_criteria(evidence)
-    assert [line.has_passed for line in lines] == [True] * 9, "\n".join(map(str, lines))
+    assert [line.has_passed for line in lines] == [True] * 10, "\n".join(map(str, lines))
 
 
 def test_another_hash_on_one_node(evidence):
@@ -79,3 +83,8 @@ def test_a_claim_of_which_no_agent_was_told(evidence):
     history = replace(run.whoosh.history, accepted=run.whoosh.history.accepted[1:])
     run = changed(run, whoosh=replace(run.whoosh, history=history))
     assert failing(replace(evidence, whoosh=evidence.whoosh._replace(run=run))) == ["2.", "5."]
+
+
+def test_a_request_that_whoosh_has_got_twice(evidence):
+    migration = replace(evidence.migration, violations=[MigrationViolation(SENT_TWICE, "a claim")])
+    assert failing(replace(evidence, migration=migration)) == ["5.", "A"]

@@ -14,7 +14,7 @@ from chaos.simulation.plan import Plan
 from chaos.simulation.run import RECOVERY_SECONDS, Result, Simulation
 from cluster.chaos.migration.story import MigrationOutcome, MigrationStory, WhooshSize
 
-STORY_SECONDS_MAX = 1_000.0
+STORY_SECONDS_MAX = 600.0
 WRITES, DUPLICATES, COMPARED, SKIPPED, FOUND = EXPECTED = (
     "writes at WHOOSH",
     "duplicates in SWOOSH",

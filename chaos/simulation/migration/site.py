@@ -102,7 +102,7 @@ class SimulatedSite:
         assert isinstance(server, NodeProcess)
         answer = server.send_request(encode_request(call.method, call.path, call.headers, call.body))
         while not await wait_for_future_or_deadline(self.clock, self.clock.monotonic() + SILENT_NODE_SECONDS, answer):
-            if server.frozen:
+            if server.frozen or not server.alive:
                 raise ResponseLost("the node is silent")
         if not answer.result():
             raise ResponseLost("the node has ended")

@@ -6,6 +6,7 @@ import subprocess
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, closing
+from dataclasses import replace
 from http import HTTPStatus
 from random import Random
 from typing import Any
@@ -17,6 +18,7 @@ from cluster.chaos.leftovers import get_leftovers_folder
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.local_faults import LocalFaultInjector
 from cluster.chaos.migration.site import Freeze, Stage, build_call
+from cluster.chaos.migration.story import MigrationOutcome, MigrationStory, WhooshSize
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget
 from cluster.chaos.programs import LOOPBACK, BackgroundProgram, ExpectationFailed, find_free_port, swoosh
 from cluster.chaos.proxies import LinkProxies
@@ -56,9 +58,7 @@ MIGRATION_FAULTS: StageFaults = {
 class LiveMigrationSite:
     """Implements `cluster.chaos.migration.site.MigrationSite`.
 
-    Attributes:
-        via: If it is set, the callers' requests go to this address, and otherwise to any node.
-        elections_without_fault: Counts the terms that have begun between one fault's end and the next fault.
+    If ``via`` is set, the callers' requests go to that address, and otherwise to any node.
     """
 
     def __init__(self, injector: LocalFaultInjector, whoosh_url: str, token: str, faults: StageFaults) -> None:
@@ -66,13 +66,20 @@ class LiveMigrationSite:
         self.cluster = injector.cluster
         self.clock = SystemClock()
         self.via: str | None = None
-        self.elections_without_fault = 0
+        self._elections_without_fault = 0
         self._whoosh_url = whoosh_url
         self._token = token
         self._faults = faults
         self._chance = Random(injector.seed)
         self._http = HttpTransport()
         self._term: int | None = None
+
+    async def migrate(self, size: WhooshSize) -> MigrationOutcome:
+        """Take the site through a whole migration, and print its progress."""
+        await self._count_elections()
+        outcome = await MigrationStory(self, self.injector.seed, size, self.injector.teller.print_progress).run()
+        await self._count_elections()
+        return replace(outcome, elections_without_fault=self._elections_without_fault)
 
     async def close(self) -> None:
         await self._http.close()
@@ -136,15 +143,15 @@ class LiveMigrationSite:
         for step in self._faults.get(stage, ()):
             for number in range(step.times):
                 await asyncio.sleep(step.after)
-                await self.count_elections()
+                await self._count_elections()
                 await self.injector.run_step_once(step, number)
                 self._term = await self._read_term()
         await asyncio.sleep(CALM_SECONDS)
 
-    async def count_elections(self) -> None:
+    async def _count_elections(self) -> None:
         """Count the elections since the end of the last fault."""
         term = await self._read_term()
-        self.elections_without_fault += term - (self._term or term)
+        self._elections_without_fault += term - (self._term or term)
         self._term = term
 
     async def _read_term(self) -> int:
@@ -183,5 +190,5 @@ async def start_migration_site(seed: int, faults: StageFaults = MIGRATION_FAULTS
         cluster.start()
         site = LiveMigrationSite(LocalFaultInjector(cluster, network, seed), url, token, faults)
         stack.push_async_callback(site.close)
-        await site.count_elections()
+        await cluster.wait_until_ready()
         yield site

@@ -59,6 +59,7 @@ class MigrationOutcome:
     compared: int = 0
     skipped: int = 0
     found_differences: int = 0
+    elections_without_fault: int = 0
 
 
 class _RolloutStuckError(Exception):

@@ -7,7 +7,7 @@ from cluster.chaos.migration.story import PLANTED_DIFFERENCES, MigrationOutcome
 VIOLATIONS_SHOWN_MAX = 10
 
 
-def format_migration_summary(outcome: MigrationOutcome, elections_without_fault: int) -> Iterator[str]:
+def format_migration_summary(outcome: MigrationOutcome) -> Iterator[str]:
     """Yield the lines of the summary for a terminal."""
     violations = outcome.violations
     yield (
@@ -23,4 +23,4 @@ def format_migration_summary(outcome: MigrationOutcome, elections_without_fault:
     yield f"Compared: {outcome.compared:,} requests, {outcome.skipped:,} skipped after a fault"
     yield f"Planted:  {len(PLANTED_DIFFERENCES)} differences, {outcome.found_differences} found"
     yield f"Calls:    {outcome.calls:,}, of which {outcome.failed_calls / max(1, outcome.calls):.1%} failed"
-    yield f"Elections without a fault: {elections_without_fault}"
+    yield f"Elections without a fault: {outcome.elections_without_fault}"
