@@ -4,7 +4,8 @@ The functions are pure, so that all helpers of a project arrive at the same plan
 """
 
 import re
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -20,6 +21,7 @@ from cluster.agents.plans.markdown import MarkdownDocument
 from swoosh.hashing import digest
 from swoosh.member_submissions import SUBMISSION_TASK_PREFIX, derive_role_task_id, format_submission_title
 from swoosh.state import MemberSubmission
+from swoosh.task_ids import derive_distinct_task_id
 
 _BRIEF_TASKS_MAX = 900
 """A plan is locked with one proposal, whose number of fields is limited."""
@@ -46,8 +48,16 @@ def plan_project_brief(brief: str, roles: Iterable[str]) -> ExplainedPlan:
         reason = f"the brief has more than {_BRIEF_TASKS_MAX} open items"
     except InvalidBriefPlan as error:
         reason = str(error)
-    tasks = {derive_role_task_id(role): f"Do the part of the role {role} in the project's brief" for role in roles}
+    tasks = {name: f"Do the part of the role {role} in the project's brief" for role, name in _name_role_tasks(roles)}
     return ExplainedPlan(Plan(tasks, digest("plan", tasks)), f"one task for each role, because {reason}{others}")
+
+
+def _name_role_tasks(roles: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield each role with the id of its task. Roles such as c++ and c# would otherwise share one."""
+    usual = {role: derive_role_task_id(role) for role in roles}
+    uses = Counter(usual.values())
+    for role, name in usual.items():
+        yield role, name if uses[name] == 1 else derive_distinct_task_id(name, role)
 
 
 def plan_member_submissions(submissions: Iterable[MemberSubmission]) -> ExplainedPlan | None:

@@ -27,7 +27,7 @@ from swoosh.hashing import compute_hex_digest
 from swoosh.removed_tasks import describe_removed_task_refusal
 from swoosh.state import PRIORITY_NORMAL, BoardTask, SteeringAction, TaskState
 from swoosh.status.issue_stops import read_stop
-from swoosh.task_ids import derive_task_id
+from swoosh.task_ids import derive_distinct_task_id, derive_task_id
 
 DEFAULT_STOP_REASON = "a person stopped it"
 DEFAULT_RELEASE_REASON = "a person took it back"
@@ -55,12 +55,19 @@ class AddTaskAction(BoardAction, frozen=True):
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
         title = require_nonblank_text(self.title, "title")
-        name = derive_task_id(self.id.strip() or title)
+        name = derive_task_id(self.id.strip()) if self.id.strip() else await self._derive_id(sender, title)
         priority = None if self.priority == PRIORITY_NORMAL else self.priority
         task = _omit_none_fields(id=name, title=title, text=self.text, after=[*map(derive_task_id, self.after)])
         task |= _omit_none_fields(priority=priority, labels=self.labels or None, files=self.files or None)
         task |= _omit_none_fields(acceptance=self.acceptance.strip() or None)
         return ActionResult(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
+
+    async def _derive_id(self, sender: ActionSender, title: str) -> str:
+        """Derive an id that no different task has. The same task gets the same id, so it is never added twice."""
+        name = derive_task_id(title)
+        distinct = derive_distinct_task_id(name, f"{title}\n{self.text}")
+        other = await sender.find_task(name)
+        return name if other is None or (other.title, other.text) == (title, self.text) else distinct
 
 
 class AddFollowUpTask(BoardAction, frozen=True):

@@ -1,6 +1,7 @@
 """Turns a design brief into work for a council. A list of tasks is followed, and any other text is planned."""
 
 from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
 from itertools import count, takewhile
 
 from cluster.agents.councils.policy.briefs import choose_unused_brief_id
@@ -12,14 +13,16 @@ from cluster.agents.plans.reading import parse_plan
 from cluster.agents.policy.plans.goals import NewGoal
 from cluster.agents.policy.plans.model import Plan
 from cluster.agents.policy.plans.sync import decide_add_only_sync
+from cluster.agents.policy.plans.sync_matching import assign_ids_for_adding, list_possible_task_ids, replace_item_ids
 from cluster.agents.policy.plans.sync_steps import PlanSyncStep, TaskInputs, build_sync_steps
+from cluster.agents.policy.plans.tests_first import join_test_first_groups
 from cluster.agents.policy.tasks.source_issue import derive_issue_brief_id, is_named_after_issue
 from cluster.common.text import format_as_quotation
 from swoosh import limits
 from swoosh.briefs import get_newest_text
 from swoosh.client import Accepted, Board, Refused, Unknown
 from swoosh.state import BoardTask, ProposedTask
-from swoosh.task_ids import qualify_task_id_by_project
+from swoosh.task_ids import derive_distinct_task_id, qualify_task_id_by_project
 
 ProjectBriefAdder = Callable[[Board, str, Mapping[str, BoardTask]], Awaitable[Refused | Unknown | None]]
 """This is the type of ``add_project_brief``."""
@@ -81,7 +84,7 @@ def _is_read_as_issue(project: str, name: str, tasks: Mapping[str, BoardTask]) -
     if not goal.is_checklist_brief:
         return True
     try:
-        items = {each["id"] for each in _list_issue_items(f"{goal.title}\n\n{goal.text}", project, goal.source)}
+        items = {each["id"] for each in _list_issue_items(f"{goal.title}\n\n{goal.text}", project, goal.source, tasks)}
     except ValueError:
         return False
     added = {each for each, task in tasks.items() if task.part_of == name and not task.added_by}
@@ -155,7 +158,7 @@ async def add_issue_brief(
         ValueError: the text cannot be a brief. The message is for the issue's author.
     """
     name = _choose_issue_brief_id(source, tasks)
-    listed = _list_issue_items(text, board.project, source)
+    listed = _list_issue_items(text, board.project, source, tasks)
     whole = NewGoal.from_text(text)
     items = [each for each in listed if each["id"] not in tasks]
     if listed and not items:
@@ -175,10 +178,12 @@ async def add_issue_brief(
     return outcome
 
 
-def _list_issue_items(text: str, project: str, source: str, *, is_issue: bool = True) -> list[TaskInputs]:
+def _list_issue_items(
+    text: str, project: str, source: str, tasks: Mapping[str, BoardTask], *, is_issue: bool = True
+) -> list[TaskInputs]:
     """List a checklist's tasks. All briefs of one issue give an item the same id, so an edit repeats no work."""
     return _list_checklist_items(
-        text, f"{project}/{derive_issue_brief_id(source.rpartition('/')[2])}", is_issue=is_issue
+        text, f"{project}/{derive_issue_brief_id(source.rpartition('/')[2])}", tasks, is_issue=is_issue
     )
 
 
@@ -200,7 +205,7 @@ async def complete_checklist(board: Board, name: str, tasks: Mapping[str, BoardT
     if not is_named_after_issue(name, goal):
         return await add_listed_tasks(board, text, tasks, outside=goal.outside, brief=name)
     is_issue = _is_read_as_issue(board.project, name, tasks)
-    for step in build_sync_steps(_list_issue_items(text, board.project, goal.source, is_issue=is_issue)):
+    for step in build_sync_steps(_list_issue_items(text, board.project, goal.source, tasks, is_issue=is_issue)):
         missing = [each for each in step.tasks if each["id"] not in tasks]
         if missing and not isinstance(outcome := await board.add_to_brief(name, missing), Accepted):
             return outcome
@@ -227,17 +232,33 @@ def build_checklist_steps(text: str, project: str, *, outside: bool) -> list[Pla
         "This is one item of the following brief. "
         f"Other tasks do the other items.\n{format_as_quotation(text, _QUOTED_BRIEF_CHARS_MAX)}"
     )
-    items = _list_checklist_items(text, project)
+    items = _list_checklist_items(text, project, {})
     return build_sync_steps([_append_paragraph(each, about) | {"outside": outside} for each in items])
 
 
-def _list_checklist_items(text: str, scope: str, *, is_issue: bool = False) -> list[TaskInputs]:
+def _list_checklist_items(
+    text: str, scope: str, tasks: Mapping[str, BoardTask], *, is_issue: bool = False
+) -> list[TaskInputs]:
     """List the tasks of the brief ``text``. Their ids are qualified by ``scope``, as other briefs may use them too."""
     if isinstance(work := parse_design_brief(text, "the brief", is_issue=is_issue), NewGoal):
         return []
-    if not (steps := decide_add_only_sync([work], {}).steps):
+    if not (steps := decide_add_only_sync(_assign_item_ids(work, scope, tasks), {}).steps):
         raise ValueError("every item of the brief's checklist is ticked")
     return [_adapt_checklist_item(task, scope) for step in steps for task in step.tasks]
+
+
+def _assign_item_ids(plan: Plan, scope: str, tasks: Mapping[str, BoardTask]) -> list[Plan]:
+    """Give each item the id of its task among ``tasks``, or else one that stays its own when it is qualified."""
+    [plan] = join_test_first_groups([plan], {})
+    qualify = partial(qualify_task_id_by_project, project=scope)
+    names = {name for item in plan.items for name in list_possible_task_ids(item)}
+    ids = assign_ids_for_adding([plan], {name: tasks[qualify(name)] for name in names if qualify(name) in tasks})
+    owners: dict[str, str] = {}
+    for item in sorted(plan.items, key=lambda item: not item.is_open):  # qualifying cuts off the end of a long id
+        name = ids.get(item.id, item.id)
+        if owners.setdefault(qualify(name), name) != name:
+            ids[item.id] = derive_distinct_task_id(name, name)
+    return replace_item_ids([plan], ids)
 
 
 def _adapt_checklist_item(task: TaskInputs, scope: str) -> TaskInputs:

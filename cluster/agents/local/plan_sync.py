@@ -15,6 +15,7 @@ import msgspec
 from cluster.agents.local.plan_checkout import PlanFiles, PlanSnapshot
 from cluster.agents.plans.applying import add_missing_plan_items, apply_sync_steps
 from cluster.agents.policy.plans import summary
+from cluster.agents.policy.plans.distinct_ids import separate_plans
 from cluster.agents.policy.plans.model import Plan, PlanError
 from cluster.agents.policy.plans.sync import (
     PlanSourceCheckout,
@@ -218,7 +219,7 @@ class PlanSync:
         self._report_new_notices(say, [build_plan_notice(f"The board does not follow the plan for now: {why}")])
 
     async def _load_plans(self, base: str | None = None) -> _LoadedPlans:
-        plans = [self.checkout.read(path) for path in self.paths]
+        plans = separate_plans([self.checkout.read(path) for path in self.paths])
         copies = {
             plan.name: await self.checkout.take_plan_snapshot(path, plan.name)
             for path, plan in zip(self.paths, plans, strict=True)

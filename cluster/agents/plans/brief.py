@@ -12,7 +12,7 @@ from cluster.agents.plans.markdown import Checkbox, MarkdownDocument
 from cluster.common.text import to_short_line
 from swoosh import limits
 from swoosh.hashing import digest
-from swoosh.task_ids import slugify
+from swoosh.task_ids import derive_distinct_task_id, normalize_wording, slugify
 
 _NON_TASK_SUBJECT = (
     r"(?:(?:\w+ )?acceptance criteria|(?:review (?:&|and) )?acceptance(?: checklist| scenarios)?|success criteria"
@@ -140,9 +140,12 @@ def build_plan_from_checkboxes(boxes: Iterable[Checkbox]) -> Plan:
             too many.
     """
     tasks: dict[str, str] = {}
+    wordings: dict[str, str] = {}
     for box in filter(first_notation.is_checkbox_open, boxes):
         written, title = first_notation.parse_name_and_title(box)
         name = slugify(written)
+        if wordings.setdefault(name, normalize_wording(written)) != normalize_wording(written):
+            name = derive_distinct_task_id(name, normalize_wording(written))
         if mark := first_notation.find_malformed_name_mark(box):
             raise InvalidBriefPlan(
                 f"the item {title[:80]!r} has the mark {mark[:80]}, which cannot be read; write one, such as "

@@ -19,7 +19,7 @@ from cluster.agents.plans.numbered import (
     find_enclosing_task,
     is_step_within_task,
 )
-from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, order_groups_sequentially
+from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, order_groups_sequentially, separate_drafts
 from cluster.agents.plans.records import PlanRecord, parse_json_records
 from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItemState, PlanParserNote
 from swoosh.state import PRIORITY_NORMAL
@@ -56,6 +56,7 @@ def read_kiro_plan(document: MarkdownDocument) -> Plan:
         if head or not is_step_within_task(box, numbers, document.name, notes):
             numbers[box] = head["number"] if head else None
     drafts = {box: _draft_item_from_checkbox(document, box, numbers, notes) for box in numbers}
+    separate_drafts(drafts.values())
     by_number = {number: box for box, number in numbers.items() if number}
     parts: dict[Checkbox | None, list[Checkbox]] = {None: []}
     for box, number in numbers.items():

@@ -7,7 +7,7 @@
     - [x] Choose a grammar                  done
 
 An id comes from the mark or the title, never from the position or a heading. So items can be moved, added and ticked
-off without renaming the others, which would have their work done twice.
+off without renaming the others, which would have their work done twice. Titles that suggest the same id get a hash.
 """
 
 import re
@@ -26,11 +26,12 @@ from cluster.agents.plans.markdown import (
 )
 from cluster.agents.plans.marks import format_item_mark, split_off_item_mark
 from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, order_groups_sequentially
+from cluster.agents.policy.plans.distinct_ids import separate_items
 from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItem, PlanItemState, PlanParserNote
 from cluster.common.text import to_short_line
 from swoosh import limits
 from swoosh.state import PRIORITY_NORMAL
-from swoosh.task_ids import derive_task_id
+from swoosh.task_ids import derive_spare_task_id, derive_task_id
 
 CHECKBOX_STATES = {**dict.fromkeys(" \t", PlanItemState.OPEN), **dict.fromkeys("xX✓✔✅", PlanItemState.DONE)}
 """This maps the symbol in a checkbox to the item's state."""
@@ -55,7 +56,8 @@ def read_checklist(document: MarkdownDocument) -> Plan:
     A parent comes after its nested items, and phases under headings such as "Phase 2" come one after the other.
     """
     notes = list(document.find_malformed_checkboxes())
-    items = {box: parse_checkbox_item(document, box, box.children, notes).item for box in document.checkboxes}
+    parsed = [parse_checkbox_item(document, box, box.children, notes).item for box in document.checkboxes]
+    items = dict(zip(document.checkboxes, separate_items(parsed), strict=True))
     uses = Counter(item.id for item in items.values())
     boxes = [box for box, item in items.items() if item.is_open or uses[item.id] == 1]
     drafts = {box: PlanItemDraft(item) for box, item in items.items()}
@@ -120,9 +122,10 @@ def parse_checkbox_item(
     above = [_ANY_MARK_PATTERN.sub("", each.partition("\n")[0]).strip() for each in titles]
     context = [f"This is part of: {' / '.join(above)}"] if above else []
     former_id = item_id if former_name == name else derive_task_id(former_name)
+    title = _TITLE_ESCAPE_PATTERN.sub(r"\1\2\3", title.strip())
     item = PlanItem(
         item_id,
-        _TITLE_ESCAPE_PATTERN.sub(r"\1\2\3", title.strip()),
+        title,
         "\n\n".join(filter(None, [*context, fenced["text"][:-1] if fenced else own])),
         mark.after,
         PRIORITY_NORMAL if mark.priority is None else mark.priority,
@@ -134,6 +137,7 @@ def parse_checkbox_item(
         box.line,
         None if former_id == item_id else former_id,
         mark.acceptance,
+        None if mark.name else derive_spare_task_id(item_id, title),
     )
     return ParsedCheckboxItem(item, mark.name is not None)
 

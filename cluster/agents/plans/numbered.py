@@ -14,7 +14,7 @@ from cluster.agents.plans.markdown import Checkbox
 from cluster.agents.plans.notation import CHECKBOX_STATES, ParsedCheckboxItem
 from cluster.agents.policy.plans.model import PlanItem, PlanItemState, PlanParserNote
 from swoosh import limits
-from swoosh.task_ids import derive_task_id
+from swoosh.task_ids import derive_spare_task_id, derive_task_id
 
 _SOURCE_FILE_EXTENSIONS = (
     "c|cc|cfg|cpp|cs|css|dart|ex|exs|go|gradle|h|hpp|html|ini|java|js|json|jsx|kt|lock|lua|md|mjs|mod|php|prisma|proto"
@@ -37,9 +37,13 @@ def derive_feature_name(name: str) -> str | None:
     For a file called ``tasks.md``, use the name of its folder. For any other file, use the file name without its
     extension. Return None for a top-level ``tasks.md``.
     """
-    path = PurePosixPath(name)
-    feature = path.parent.name if path.stem.lower() == "tasks" else path.stem
+    feature = _get_written_feature_name(name)
     return derive_task_id(feature) if feature else None
+
+
+def _get_written_feature_name(name: str) -> str:
+    path = PurePosixPath(name)
+    return path.parent.name if path.stem.lower() == "tasks" else path.stem
 
 
 def build_numbered_item(parsed: ParsedCheckboxItem, name: str, title: str, *paragraphs: str) -> PlanItem:
@@ -55,6 +59,9 @@ def build_numbered_item(parsed: ParsedCheckboxItem, name: str, title: str, *para
     return replace(
         item,
         id=item_id,
+        spare_id=item.spare_id
+        if item_id == item.id
+        else derive_spare_task_id(item_id, _get_written_feature_name(item.file)),
         title=title or item.title,
         text="\n\n".join(filter(None, [item.text, *paragraphs])),
         files=item.files or tuple(dict.fromkeys(_find_file_paths(f"{title}\n{own_text}")))[: limits.FILE_HINTS_MAX],

@@ -5,11 +5,12 @@ also say that an item follows others. Explicit dependencies take precedence, so 
 """
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from msgspec.structs import replace
 
+from cluster.agents.policy.plans.distinct_ids import separate_items
 from cluster.agents.policy.plans.model import (
     JointlyMergedItems,
     Plan,
@@ -85,6 +86,12 @@ def build_ordered_plan(
         )
         notes.append(PlanParserNote(first.file, first.line, text))
     return Plan(name, plan_format, ordered, tuple(sorted(notes, key=lambda note: (note.file, note.line or 0))), groups)
+
+
+def separate_drafts(drafts: Collection[PlanItemDraft]) -> None:
+    """Give different ids to the different items of ``drafts``. Call this before the drafts refer to each other."""
+    for draft, item in zip(drafts, separate_items([each.item for each in drafts]), strict=True):
+        draft.item = item
 
 
 def order_groups_sequentially(groups: Iterable[Sequence[PlanItemDraft]]) -> None:

@@ -14,6 +14,7 @@ from cluster.agents.policy.plans.proposals import (
     get_proposed_task_fields,
     normalize_proposed_task,
 )
+from cluster.agents.policy.plans.sync_matching import replace_item_ids
 from cluster.agents.policy.plans.validation import validate_plans
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import ProposedTask
@@ -42,7 +43,8 @@ def parse_proposal_checklist(text: str, board: BoardSnapshot) -> tuple[ParsedPro
     """
     try:
         plan = parse_plan(text, PROPOSAL_FILE_NAME)
-        items = [item for item in validate_plans([plan], board.tasks) if item.is_open]
+        taken = {item.id: item.spare_id for item in plan.items if item.spare_id and item.id in board.tasks}
+        items = [item for item in validate_plans(replace_item_ids([plan], taken), board.tasks) if item.is_open]
     except PlanError as error:
         return ParsedProposal((), [str(error)]), []
     tasks = tuple(

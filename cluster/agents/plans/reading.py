@@ -12,6 +12,7 @@ from cluster.agents.plans.brief import list_task_checkboxes
 from cluster.agents.plans.markdown import MarkdownDocument, normalize_plan_text
 from cluster.agents.plans.notation import read_checklist
 from cluster.agents.plans.records import PlanRecord, parse_json_records, split_error_line_number
+from cluster.agents.policy.plans.distinct_ids import separate_plans
 from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItemState, PlanParserNote
 from cluster.runtime.paths import is_dir, is_file
 from swoosh.text import decode_text_file, describe_read_error
@@ -66,7 +67,7 @@ def _read_plan_file_or_folder(path: Path, root: Path, tag: str | None) -> Plan:
             )
         if not _find_task_list_files(path):
             return _read_task_folder(_find_task_folder(path), files, name, root)
-        plans = [_read_plan_file(file, root, tag) for file in files]
+        plans = separate_plans([_read_plan_file(file, root, tag) for file in files])
     items = (item for plan in plans for item in plan.items)
     notes = (note for plan in plans for note in plan.notes)
     groups = (group for plan in plans for group in plan.groups)

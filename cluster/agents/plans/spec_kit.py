@@ -20,7 +20,7 @@ from cluster.agents.plans.numbered import (
     find_enclosing_task,
     is_step_within_task,
 )
-from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, order_groups_sequentially
+from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, order_groups_sequentially, separate_drafts
 from cluster.agents.policy.plans.model import PHASE_INTRODUCTION_PREFIX, Plan, PlanError, PlanFormat, PlanParserNote
 from cluster.common.text import to_short_line
 from swoosh.state import PRIORITY_NORMAL
@@ -125,6 +125,7 @@ def read_spec_kit_plan(document: MarkdownDocument) -> Plan:
     notes = list(document.find_malformed_checkboxes())
     tasks = _select_task_checkboxes(document, notes)
     drafts = {box: _build_draft_from_checkbox(document, box, tasks, notes) for box in tasks}
+    separate_drafts(drafts.values())
     numbers = _TaskNumberIndex({head["number"]: drafts[box] for box, head in tasks.items() if head})
     for box, draft in drafts.items():
         parent = find_enclosing_task(box, tasks)

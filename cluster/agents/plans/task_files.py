@@ -13,10 +13,10 @@ from msgspec.structs import replace
 
 from cluster.agents.plans.front_matter import find_front_matter_keys, split_front_matter
 from cluster.agents.plans.notation import truncate_phase_name
-from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan
+from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan, separate_drafts
 from cluster.agents.plans.records import PlanRecord, build_unread_field_notes, check_unique_item_ids, join_paragraphs
 from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItem, PlanItemState, PlanParserNote
-from swoosh.task_ids import derive_task_id
+from swoosh.task_ids import derive_spare_task_id, derive_task_id
 
 _BACKLOG_FILE_NAME_PATTERN = re.compile(r"(?P<id>[A-Za-z]+-\d+(?:\.\d+)*) - (?P<title>.*)\.md")
 _SECTION_MARKER_PATTERN = re.compile(r"^<!-- [A-Z_:]+:(?:BEGIN|END) -->[ \t]*\n?", re.MULTILINE)
@@ -60,6 +60,7 @@ def read_task_files(name: str, texts: Mapping[str, str], put_away: Mapping[str, 
         drafts.append(_build_draft_from_task_file(record, body, notes))
         if not record.fields:
             notes += _build_misplaced_field_notes(file, text)
+    separate_drafts(drafts)
     check_unique_item_ids([draft.item for draft in drafts])
     drafts = [
         draft for _, draft in sorted(zip(records, drafts, strict=True), key=lambda each: _read_ordinal_field(each[0]))
@@ -80,7 +81,8 @@ def read_task_files(name: str, texts: Mapping[str, str], put_away: Mapping[str, 
 def _build_draft_from_task_file(record: PlanRecord, body: str, notes: list[PlanParserNote]) -> PlanItemDraft:
     stem = PurePosixPath(record.file).stem
     title = record.read_text_field("title", "name")
-    item_id = derive_task_id(record.read_text_field("id") or parse_backlog_task_id(record.file) or stem)
+    name = record.read_text_field("id") or parse_backlog_task_id(record.file) or stem
+    item_id = derive_task_id(name)
     if not title and (heading := _TITLE_HEADING_PATTERN.match(body)):
         title = heading["title"] or heading["underlined"]
         body = body[heading.end() :]
@@ -95,9 +97,7 @@ def _build_draft_from_task_file(record: PlanRecord, body: str, notes: list[PlanP
         item_id,
         " ".join((title or re.sub(r"[-_]+", " ", stem)).split()),
         text,
-        tuple(
-            map(derive_task_id, record.read_text_list("dependencies", "depends_on", "depends", "after", "blocked_by"))
-        ),
+        tuple(record.read_text_list("dependencies", "depends_on", "depends", "after", "blocked_by")),
         record.read_priority(notes),
         files=tuple(record.read_text_list("files", "modified_files")),
         phase=truncate_phase_name(record.read_text_field("milestone", "phase")),
@@ -105,9 +105,9 @@ def _build_draft_from_task_file(record: PlanRecord, body: str, notes: list[PlanP
         file=record.file,
         line=record.line,
         acceptance=record.read_acceptance_command(),
+        spare_id=derive_spare_task_id(item_id, name),
     )
-    parent = record.read_text_field("parent_task_id", "parent")
-    return PlanItemDraft(item, derive_task_id(parent) if parent else None)
+    return PlanItemDraft(item, record.read_text_field("parent_task_id", "parent") or None)
 
 
 def _read_ordinal_field(record: PlanRecord) -> float:
@@ -146,7 +146,11 @@ def _resolve_task_references(drafts: Sequence[PlanItemDraft]) -> None:
     ids |= {draft.item.id: draft.item.id for draft in drafts}
     titles = {draft.item.id: draft.item.title for draft in drafts}
 
-    def resolved(name: str) -> str:
+    def resolved(written: str) -> str:
+        stem = written.removesuffix(".md")
+        if (spare_id := derive_spare_task_id(derive_task_id(stem), stem)) and spare_id in titles:
+            return spare_id
+        name = derive_task_id(written)
         return ids.get(name) or ids.get(name.removesuffix("-md")) or ids.get(_extract_task_number(name), name)
 
     for draft in drafts:

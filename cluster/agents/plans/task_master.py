@@ -4,7 +4,7 @@ Each tag numbers its tasks from 1, so an id begins with the tag: subtask 2 of ta
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -13,7 +13,7 @@ from cluster.agents.plans.ordering import PlanItemDraft, build_ordered_plan
 from cluster.agents.plans.records import PlanRecord, build_unread_field_notes, check_unique_item_ids, join_paragraphs
 from cluster.agents.policy.plans.model import Plan, PlanError, PlanFormat, PlanItem, PlanItemState, PlanParserNote
 from cluster.common.text import to_short_line
-from swoosh.task_ids import derive_task_id
+from swoosh.task_ids import derive_distinct_task_id, derive_task_id
 
 _DEFAULT_TAG = "master"
 _IGNORED_FIELDS = (
@@ -52,6 +52,7 @@ def read_task_master_plan(top: PlanRecord, chosen: str | None = None) -> Plan:
     notes = list[PlanParserNote]()
     records = list[PlanRecord]()
     first_tags: dict[tuple[tuple[str, str], ...], str] = {}
+    tag_ids = _assign_tag_ids(tags)
     for tag, content in tags.items():
         tasks = content.read_child_records("tasks")
         if tasks and drafts and chosen is None:
@@ -59,22 +60,32 @@ def read_task_master_plan(top: PlanRecord, chosen: str | None = None) -> Plan:
             notes.append(content.build_plan_note(text))
         owners = [first_tags.setdefault(_collect_ids_and_titles(task), tag) for task in tasks]
         prefixes = {
-            task.read_required_text_field("id"): derive_task_id(owner)
-            for task, owner in zip(tasks, owners, strict=True)
+            task.read_required_text_field("id"): tag_ids[owner] for task, owner in zip(tasks, owners, strict=True)
         }
         for task, owner in zip(tasks, owners, strict=True):
             if tag == (owner if chosen is None else chosen):
-                drafts += _build_task_and_subtask_drafts(task, tag, prefixes, notes)
+                drafts += _build_task_and_subtask_drafts(task, tag, tag_ids[tag], prefixes, notes)
                 records += [task, *task.read_child_records("subtasks")]
             elif chosen is None:
                 notes.append(task.build_plan_note(f"this task is left out, because the tag {owner[:40]!r} has it too"))
             elif owner == tag and _collect_ids_and_titles(task) not in of_chosen:
-                others = _build_task_and_subtask_drafts(task, tag, prefixes, [])
+                others = _build_task_and_subtask_drafts(task, tag, tag_ids[tag], prefixes, [])
                 drafts += (PlanItemDraft(replace(each.item, state=PlanItemState.DEFERRED, after=())) for each in others)
     check_unique_item_ids([draft.item for draft in drafts])
     return build_ordered_plan(
         top.file, PlanFormat.TASK_MASTER, drafts, notes + build_unread_field_notes(records, _IGNORED_FIELDS)
     )
+
+
+def _assign_tag_ids(tags: Iterable[str]) -> dict[str, str]:
+    """Map each tag to the beginning of its tasks' ids. Of several tags that suggest the same one, the first gets it."""
+    ids: dict[str, str] = {}
+    taken = set[str]()
+    for tag in tags:
+        usual = derive_task_id(tag)
+        ids[tag] = derive_distinct_task_id(usual, tag) if usual in taken else usual
+        taken.add(usual)
+    return ids
 
 
 def _collect_ids_and_titles(task: PlanRecord) -> tuple[tuple[str, str], ...]:
@@ -85,7 +96,7 @@ def _collect_ids_and_titles(task: PlanRecord) -> tuple[tuple[str, str], ...]:
 
 
 def _build_task_and_subtask_drafts(
-    task: PlanRecord, tag: str, prefixes: Mapping[str, str], notes: list[PlanParserNote]
+    task: PlanRecord, tag: str, tag_id: str, prefixes: Mapping[str, str], notes: list[PlanParserNote]
 ) -> Iterator[PlanItemDraft]:
     """Yield the drafts of a Task Master task and its subtasks.
 
@@ -94,7 +105,7 @@ def _build_task_and_subtask_drafts(
     """
 
     def full_id(number: str) -> str:
-        return derive_task_id(f"{prefixes.get(number.partition('.')[0], derive_task_id(tag))} {number}")
+        return derive_task_id(f"{prefixes.get(number.partition('.')[0], tag_id)} {number}")
 
     number = task.read_required_text_field("id")
     subtasks = task.read_child_records("subtasks")

@@ -290,6 +290,12 @@ async def test_a_lost_answer_is_unknown_and_the_repetition_takes_no_second_step(
     assert len(site.tasks["parser"].messages) == 1
 
 
+async def test_tasks_whose_titles_suggest_one_id_are_different_tasks(site):
+    tasks = [{"title": "Support C++"}, {"title": "Support C#"}, {"title": "Support C++", "text": "In the parser"}]
+    names = [(await site.does("add", **each))["task"] for each in tasks]
+    assert (names[0], len(set(names))) == ("support-c", 3)
+
+
 async def test_a_wrong_request_is_explained_and_takes_no_step(site):
     await site.does("add", title="Parser")
     for name, body, status, said in (

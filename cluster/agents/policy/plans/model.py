@@ -42,6 +42,9 @@ class PlanItem(Struct, frozen=True):
     ``after`` includes the dependencies that the plan's order implies, and may name items that are not open.
     ``former_id`` is the item's id under earlier versions of SWOOSH, which read every Markdown file as a plain
     checklist. It is None if the id has not changed.
+
+    If ``id`` does not show all of the title or name from which it comes, ``spare_id`` tells the item from others with
+    that id. distinct_ids.py may swap the two.
     """
 
     id: str
@@ -57,6 +60,7 @@ class PlanItem(Struct, frozen=True):
     line: int | None = None
     former_id: str | None = None
     acceptance: str = ""
+    spare_id: str | None = None
 
     @property
     def is_open(self) -> bool:

@@ -21,10 +21,10 @@ from cluster.agents.policy.plans.model import Plan, PlanError, PlanItem, PlanIte
 from cluster.agents.policy.plans.sync_matching import (
     SYNCED_FIELDS,
     PlanItemOriginRecord,
+    assign_ids_for_adding,
     assign_task_ids,
     compute_short_hash,
     hash_item_fields,
-    map_items_to_recorded_task_ids,
     map_tasks_to_item_ids,
     match_reworded_items,
     parse_origin_record,
@@ -156,7 +156,7 @@ def decide_add_only_sync(plans: Sequence[Plan], board: Mapping[str, BoardTask]) 
     """
     plans = join_test_first_groups(plans, board)
     sync = PlanSyncDecision(
-        _validate_plans_for_board(replace_item_ids(plans, map_items_to_recorded_task_ids(plans, board)), board)
+        _validate_plans_for_board(replace_item_ids(plans, assign_ids_for_adding(plans, board)), board)
     )
     new = [item for item in sync.items if item.is_open and item.id not in board]
     _raise_if_items_contain_secret(new)
@@ -185,7 +185,7 @@ class _PlanSyncDecisionBuilder:
         self.board = board
         self.checkout = checkout
         self.before = {item: upgrade_stored_hashes(stored) for item, stored in (checkout.before or {}).items()}
-        ids = assign_task_ids(plans, board, self.before)
+        ids = assign_task_ids(plans, board, checkout.before)
         own = map_tasks_to_item_ids(plans, board)
         self.plans = replace_item_ids(plans, ids, board)
         self.sync = PlanSyncDecision(_validate_plans_for_board(self.plans, board))
@@ -510,8 +510,9 @@ class _PlanSyncDecisionBuilder:
         removed = (name for name in existing if board[name].removed and board[name].origin)
         retitled = dict.fromkeys(name for name in removed if not task_has_title(board[name], self.items[name].title))
         existing = [name for name in existing if name not in retitled]
-        if self.checkout.before is not None and any(map(self._will_task_be_unfinished, self.plan_of)):
-            unseen = [name for name in existing if self.item_ids[name] not in self.before and name not in sync.waiting]
+        if self.checkout.before is not None:  # an item that was open before is no request to do its task again
+            seen = {name for name in existing if {self.item_ids[name], self.items[name].spare_id} & self.before.keys()}
+            unseen = [name for name in existing if name not in seen and name not in sync.waiting]
             sync.remarks += _describe_finished_items(unseen, board, all_of_them=True)
         else:
             sync.remarks += _describe_finished_items(existing, board, all_of_them=bool(new))
@@ -597,7 +598,8 @@ def _describe_finished_items(
     if not all_of_them and len(over) < len(names):
         return
     if kept := [f"{name} ({board[name].state})" for name in over if not board[name].removed]:
-        yield f"already on the board: {format_name_list(kept)}; `swoosh task retry` it, or give it another {{#name}}"
+        advice = "tick it. To have it done again, `swoosh task retry` it, or give it another {#name}"
+        yield f"already on the board: {format_name_list(kept)}; {advice}"
     if removed := [f"{name} ({outcome(board[name])})" for name in over if board[name].removed]:
         advice = "tick it, or give it another {#name}"
         yield f"finished, and removed after the retention period: {format_name_list(removed)}; {advice}"

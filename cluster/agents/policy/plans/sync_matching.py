@@ -1,14 +1,15 @@
 """Finds the task that belongs to each item of a plan, and defines what a task records about its item.
 
 An item's id often comes from its title, but a task keeps its id forever. So a task records the current id of its item,
-and remains that item's task however often the title changes.
+and remains that item's task however often the title changes. Different titles may also give the same id, so an id alone
+does not make a task that of an item.
 """
 
 import re
 from collections import Counter
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from difflib import SequenceMatcher
-from itertools import count
+from itertools import count, product
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -16,8 +17,8 @@ from msgspec.structs import replace
 from cluster.agents.policy.plans.model import Plan, PlanItem
 from swoosh import canonical
 from swoosh.hashing import compute_hex_digest
-from swoosh.state import BoardTask
-from swoosh.task_ids import derive_task_id
+from swoosh.state import BoardTask, TaskState
+from swoosh.task_ids import derive_distinct_task_id, derive_spare_task_id, derive_task_id, normalize_wording
 
 SYNCED_FIELDS = ("title", "text", "priority", "labels", "files", "acceptance")
 """These fields of a task can be changed both by its plan file and by a person.
@@ -106,10 +107,13 @@ def map_tasks_to_item_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask])
     return {name: record.item or name for name, record in from_plans if record}
 
 
-def map_items_to_recorded_task_ids(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> dict[str, str]:
+def _map_items_to_recorded_task_ids(
+    plans: Sequence[Plan], board: Mapping[str, BoardTask], is_edited: Callable[[PlanItem, BoardTask], bool]
+) -> dict[str, str]:
     """Map the id of each plan item to the id of the task that records the item as its origin.
 
-    Leave out items without such a task.
+    Leave out items without such a task. If only the id connects an item with a task that has another title,
+    ``is_edited`` says whether the item is an edit of that task.
 
     Some tools renumber their lists. So if an item now has the former id or title of another item, its task is found by
     title.
@@ -119,10 +123,12 @@ def map_items_to_recorded_task_ids(plans: Sequence[Plan], board: Mapping[str, Bo
     titles = {name: record.hashes[0] for name in own if (record := parse_origin_record(board[name]))}
     best_last = sorted(own, key=lambda name: (not board[name].is_finished, board[name].number))
     by_id = {own[name]: name for name in best_last if own[name] in items}
+    by_id_and_title = {(own[name], titles[name]): name for name in best_last}
     found = {
-        own[name]: name
-        for name in best_last
-        if own[name] in items and titles[name] == compute_short_hash(items[own[name]].title)
+        item.id: by_id_and_title[key]
+        for item in (items.values() if own else ())
+        for key in product((item.spare_id or item.id, item.id), [compute_short_hash(item.title)])
+        if key in by_id_and_title
     }
     with_title: dict[str, list[str]] = {}
     for name in own.keys() - found.values():
@@ -131,7 +137,58 @@ def map_items_to_recorded_task_ids(plans: Sequence[Plan], board: Mapping[str, Bo
     pairs = [(item.id, name) for item in others for name in with_title.get(compute_short_hash(item.title), ())[:2]]
     found |= _keep_one_to_one_pairs([(item, name) for item, name in pairs if item in by_id or own[name] in items])
     taken = set(found.values())
-    return {item: name for item, name in by_id.items() if name not in taken} | found
+    return {
+        item: name
+        for item, name in by_id.items()
+        if name not in taken and (not _shares_only_id(items[item], board[name]) or is_edited(items[item], board[name]))
+    } | found
+
+
+def _is_named_by_title(item: PlanItem) -> bool:
+    """Return whether the item's id comes from its title, and not from a name or a number."""
+    usual = derive_task_id(item.title)
+    return {item.id, item.spare_id} == {usual, derive_spare_task_id(usual, item.title)}
+
+
+def _shares_only_id(item: PlanItem, task: BoardTask) -> bool:
+    """Return whether the titles of an item and of a task give the same id, although they are different titles."""
+    if task.title == item.title or not _is_named_by_title(item):
+        return False
+    if task.removed:
+        return bool(item.spare_id and parse_origin_record(task)) and not task_has_title(task, item.title)
+    return derive_task_id(task.title) == derive_task_id(item.title) and not _has_same_wording(item, task)
+
+
+def _has_same_wording(item: PlanItem, task: BoardTask) -> bool:
+    return normalize_wording(task.title) == normalize_wording(item.title)
+
+
+def _derive_distinct_id(item: PlanItem) -> str:
+    return derive_distinct_task_id(derive_task_id(item.title), normalize_wording(item.title))
+
+
+def list_possible_task_ids(item: PlanItem) -> set[str]:
+    """List the ids under which ``assign_ids_for_adding`` looks for an item's task."""
+    return {item.id, item.spare_id or item.id, _derive_distinct_id(item)}
+
+
+def assign_ids_for_adding(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> dict[str, str]:
+    """Map the ids of plan items to those of their tasks, if the board is not going to follow the plans.
+
+    Leave out the items whose task has, or will get, the item's own id.
+    """
+    found = _map_items_to_recorded_task_ids(plans, board, is_edited=lambda _item, _task: False)
+    for item in _index_items_by_id(plans).values():
+        if item.id in found:
+            continue
+        distinct = _derive_distinct_id(item)
+        if distinct in board and _is_named_by_title(item):
+            found[item.id] = distinct
+        elif item.spare_id and item.spare_id in board and _has_same_wording(item, board[item.spare_id]):
+            found[item.id] = item.spare_id
+        elif item.id in board and _shares_only_id(item, board[item.id]):
+            found[item.id] = distinct
+    return found
 
 
 def _index_items_by_id(plans: Sequence[Plan]) -> dict[str, PlanItem]:
@@ -141,7 +198,7 @@ def _index_items_by_id(plans: Sequence[Plan]) -> dict[str, PlanItem]:
 
 
 def assign_task_ids(
-    plans: Sequence[Plan], board: Mapping[str, BoardTask], before: Mapping[str, object]
+    plans: Sequence[Plan], board: Mapping[str, BoardTask], before: Mapping[str, tuple[str, ...]] | None
 ) -> dict[str, str]:
     """Map the id of each plan item to the id of its task, which need not exist on the board yet.
 
@@ -151,18 +208,26 @@ def assign_task_ids(
     - The task of a similar item that has left the plan.
 
     If an unrelated task already has the item's id, a number is appended to the id of the new task. ``before`` holds the
-    items that were open at the last sync.
+    hashes of the items that were open at the last sync, and is None if there was none.
     """
+
+    def is_edited(item: PlanItem, task: BoardTask) -> bool:
+        """A task that has not begun can become any other. An item whose title is not new keeps the task that it had."""
+        if before is None or task.state in (TaskState.OPEN, TaskState.STUCK):
+            return True
+        return before.get(item.id, ())[:1] == (compute_short_hash(item.title),)
+
     items = _index_items_by_id(plans)
-    found = map_items_to_recorded_task_ids(plans, board)
+    found = _map_items_to_recorded_task_ids(plans, board, is_edited)
     own = map_tasks_to_item_ids(plans, board)
     taken = set(found.values())
     ours = {*own, *_find_tasks_of_moved_plans(items, board)}
     for item in items.values():
-        for name in () if item.id in found else filter(None, (item.id, item.former_id)):
+        for name in () if item.id in found else _iter_candidate_ids(item):
             if (
                 name in board
                 and name not in taken
+                and (name != item.spare_id or _has_same_wording(item, board[name]))
                 and _does_task_belong_to_item(item, board[name], is_own=name in ours)
             ):
                 found[item.id] = name
@@ -171,7 +236,7 @@ def assign_task_ids(
     gone = {
         name: board[name]
         for name, item in own.items()
-        if name not in taken and not board[name].removed and (item in before or not board[name].is_finished)
+        if name not in taken and not board[name].removed and (item in (before or ()) or not board[name].is_finished)
     }
     found |= match_reworded_items([item for item in items.values() if item.is_open and item.id not in found], gone)
     used = {*board, *items}
@@ -180,6 +245,13 @@ def assign_task_ids(
             found[name] = _make_unused_id(name, used) if name in board else name
             used.add(found[name])
     return found
+
+
+def _iter_candidate_ids(item: PlanItem) -> Iterator[str]:
+    """Yield the ids under which an item may have been added in another way."""
+    yield from filter(None, (item.id, item.former_id, item.spare_id))
+    if _is_named_by_title(item):
+        yield _derive_distinct_id(item)
 
 
 def _find_tasks_of_moved_plans(items: Mapping[str, PlanItem], board: Mapping[str, BoardTask]) -> Iterator[str]:
@@ -201,7 +273,7 @@ def _does_task_belong_to_item(item: PlanItem, task: BoardTask, *, is_own: bool) 
 
     Call this for a task that has the same id as the item, but does not record the item as its origin.
     """
-    if task.goal:
+    if task.goal or _shares_only_id(item, task):
         return False
     is_from_elsewhere = (task.origin and not is_own) or task.source or task.added_by or task.part_of
     return task_has_title(task, item.title) or not is_from_elsewhere
@@ -234,7 +306,7 @@ def match_reworded_items(items: Sequence[PlanItem], tasks: Mapping[str, BoardTas
         if not task.is_finished:  # giving an item another id is the way to have it done again
             with_title.setdefault(task.title, []).append(name)
     found = _keep_one_to_one_pairs([(item.id, name) for item in items for name in with_title.get(item.title, ())[:2]])
-    others = [item for item in items if item.id not in found and item.id == derive_task_id(item.title)]
+    others = [item for item in items if item.id not in found and derive_task_id(item.title) in (item.id, item.spare_id)]
     left = tasks.keys() - found.values()
     if len(others) * len(left) > _TITLE_COMPARISONS_MAX:
         return found
@@ -259,8 +331,14 @@ def _pair_items_and_tasks_by_similar_title(
             titles.set_seq1(item.title.casefold())
             is_extended = min(len(old), len(new)) > 1 and (old <= new or new <= old) and not task.is_finished
             has_other_number = any(map(str.isdecimal, old - new)) and any(map(str.isdecimal, new - old))
+            if _shares_only_id(item, task) and _list_symbols(item.title) != _list_symbols(task.title):
+                continue  # as with C++ and C#
             if is_extended or (not has_other_number and titles.quick_ratio() >= least and titles.ratio() >= least):
                 yield item.id, name
+
+
+def _list_symbols(title: str) -> list[str]:
+    return re.findall(r"[!-/:-@\[-`{-~]", normalize_wording(title))
 
 
 def _split_title_words(title: str) -> set[str]:

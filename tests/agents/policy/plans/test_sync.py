@@ -104,7 +104,9 @@ def test_a_renumbered_list_keeps_its_tasks(checkout):
 def test_another_id_has_finished_work_done_again(checkout):
     checkout.sync("Update")
     checkout.merge("update")
-    assert "already on the board: update (MERGED)" in checkout.sync("Update").remarks[0]
+    assert not checkout.sync("Update").remarks, "an unchanged plan asks for nothing"
+    checkout.sync()
+    assert "already on the board: update (MERGED); tick it." in checkout.sync("Update").remarks[0]
     assert checkout.sync(item("Update", id="again")).changes[SyncChangeKind.ADDED] == ["again"]
 
 
