@@ -1443,7 +1443,7 @@ paths:
       tags: [whoosh]
       operationId: whooshIngest
       summary: "Add an issue as a task, or add sources to a project's content"
-      description: "Proposes TASKS_ADDED for the project with the given id or repository, and INGESTION_SOURCES_RESOLVED if `sources` or the repository are new."
+      description: "Proposes TASKS_ADDED for the project with the given id or repository, or TASK_ISSUE_CHANGED if the issue has a task and has changed (docs/reference/whoosh-details.md#ingest-an-issue-again). Also proposes INGESTION_SOURCES_RESOLVED if `sources` or the repository are new."
       security: [{}, {whooshToken: []}]
       requestBody: *whooshBody
       responses: *whooshPost
@@ -4498,6 +4498,22 @@ components:
         "priority": {"type": ["string", "null"], "minLength": 1, "maxLength": 128, "description": "The issue's priority in the forge's own words, or null if it has none."}
       additionalProperties: false
 
+    IssueVersionInput:
+      description: "Describes an issue as it was last ingested, so that the next request shows what has changed. Nodes compute the hashes for `POST /api/v1/tasks/ingest`, and no rule reads them."
+      type: "object"
+      properties:
+        "key": {"type": "string", "maxLength": 128, "description": "A hash of what tells the issue from others: its number, or else its address, or else its whole content."}
+        "repository": {"type": "string", "maxLength": 128, "description": "A hash of the name of the issue's repository, if the project has no repository. Otherwise it is empty."}
+        "title": {"type": "string", "maxLength": 128, "description": "A hash of the issue's title."}
+        "text": {"type": "string", "maxLength": 128, "description": "A hash of the issue's text."}
+        "labels": {"type": "string", "maxLength": 128, "description": "A hash of the issue's labels."}
+        "priority": {"type": "string", "maxLength": 128, "description": "A hash of the issue's priority."}
+        "closed": {"type": "boolean", "description": "Whether the issue is closed."}
+        "updated_ms": {"type": "integer", "minimum": 0, "maximum": 253402300799999, "description": "The issue's `updated_at`, in ms since 1970, or 0 if none was sent."}
+        "received_ms": {"type": "integer", "minimum": 0, "maximum": 253402300799999, "description": "When this version reached the cluster, in ms since 1970. It orders versions with the same `updated_at`."}
+        "revision": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "Counts the earlier versions."}
+      additionalProperties: false
+
     NewTaskInput:
       description: "Describes a task to add to the board."
       type: "object"
@@ -4518,6 +4534,7 @@ components:
         "auto_accept": {"type": "boolean", "description": "Whether the goal's plan needs no approval. It may be true only with `goal`, and without `outside`."}
         "issue": {"anyOf": [{"$ref": "#/components/schemas/IssueDetailsInput"}, {"type": "null"}], "description": "The labels and the priority of the task's issue at the forge, or null if it has no issue."}
         "acceptance": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "A shell command of your choice that must fail before the work and pass after it; missing means none. Only an operator may send it, and not for a goal."}
+        "ingested": {"anyOf": [{"$ref": "#/components/schemas/IssueVersionInput"}, {"type": "null"}], "description": "The version of the task's issue, or null if the task is not ingested. If it is closed, the task is added as `DROPPED`."}
       additionalProperties: false
 
     TasksAddedInputs:
@@ -4558,6 +4575,28 @@ components:
       properties:
         "transition": {"type": "string", "enum": ["TASK_EDITED"]}
         "inputs": {"$ref": "#/components/schemas/TaskEditedInputs"}
+
+    TaskIssueChangedInputs:
+      description: "Gives a new version of a task's issue, and what it changes in the task. A missing field stays as it is."
+      type: "object"
+      required: ["task", "version"]
+      properties:
+        "task": {"type": "string", "description": "The id of the task: a key of `Tasks.Entries`."}
+        "version": {"$ref": "#/components/schemas/IssueVersionInput", "description": "The issue as it is now. It replaces the task's `Ingested`."}
+        "action": {"type": "string", "description": "`drop` if the issue was closed, `reopen` if a finished task's issue was opened again, or `nothing`. The default is `\"nothing\"`."}
+        "title": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The new title, as free text. After the action, the task must be `OPEN`, `STUCK` or `DROPPED`. It then counts as written by a stranger."}
+        "text": {"type": "string", "maxLength": 65536, "description": "The whole new instructions, as free text, on the same terms as `title`."}
+        "issue": {"$ref": "#/components/schemas/IssueDetailsInput", "description": "The issue's current labels and priority. They may change in any state of the task."}
+      additionalProperties: false
+      examples: [{"task": "parser", "text": "Read points and lines.", "version": {"key": "9f86d081884c7d65", "revision": 1}}]
+
+    TaskIssueChangedStep:
+      description: "Applies the changes of an issue that is ingested again, and records its new version. It is signed by the role proposer:execution or operator."
+      type: "object"
+      required: ["transition", "inputs"]
+      properties:
+        "transition": {"type": "string", "enum": ["TASK_ISSUE_CHANGED"]}
+        "inputs": {"$ref": "#/components/schemas/TaskIssueChangedInputs"}
 
     TaskRevisionInput:
       description: "Describes the changes to one task. A field that is left out stays as it is."
@@ -6695,6 +6734,7 @@ components:
         - {"$ref": "#/components/schemas/ResultsRemovedStep"}
         - {"$ref": "#/components/schemas/TasksAddedStep"}
         - {"$ref": "#/components/schemas/TaskEditedStep"}
+        - {"$ref": "#/components/schemas/TaskIssueChangedStep"}
         - {"$ref": "#/components/schemas/TasksRevisedStep"}
         - {"$ref": "#/components/schemas/TasksConfiguredStep"}
         - {"$ref": "#/components/schemas/TaskBranchesSetStep"}
@@ -7496,6 +7536,22 @@ components:
         "Labels": {"type": "array", "items": {"type": "string"}, "description": "The issue's labels as they were sent. The task's own `Labels` decide which agents may take it."}
         "Priority": {"type": ["string", "null"], "description": "The issue's priority as it was sent, or null. It is a word, unlike the task's own `Priority`."}
 
+    IssueVersionState:
+      description: "Records a task's issue as it was last ingested. A removed task keeps only `Key` and `Repository`."
+      type: "object"
+      required: ["Key", "Repository", "Title", "Text", "Labels", "Priority", "Closed", "UpdatedMs", "ReceivedMs", "Revision"]
+      properties:
+        "Key": {"type": "string", "description": "A hash of what tells the issue from others: its number, or else its address, or else its whole content."}
+        "Repository": {"type": "string", "description": "A hash of the name of the issue's repository, if the project has no repository. Otherwise it is empty."}
+        "Title": {"type": "string", "description": "A hash of the issue's title."}
+        "Text": {"type": "string", "description": "A hash of the issue's text."}
+        "Labels": {"type": "string", "description": "A hash of the issue's labels."}
+        "Priority": {"type": "string", "description": "A hash of the issue's priority."}
+        "Closed": {"type": "boolean", "description": "Whether the issue is closed."}
+        "UpdatedMs": {"type": "integer", "description": "The issue's `updated_at`, in ms since 1970, or 0 if none was sent."}
+        "ReceivedMs": {"type": "integer", "description": "When this version reached the cluster, in ms since 1970. It orders versions with the same `updated_at`."}
+        "Revision": {"type": "integer", "description": "Counts the earlier versions."}
+
     FindingState:
       description: "Describes a finding that a submission's reviewer should know about."
       type: "object"
@@ -7611,6 +7667,7 @@ components:
         "PullRequest": {"$ref": "#/components/schemas/PullRequestState", "description": "The task's latest pull request, from TASK_DELIVERED."}
         "Handled": {"$ref": "#/components/schemas/HandledEventsState", "description": "The events of its pull request and its issue that were acted on. Naming one in `events` again is refused."}
         "Issue": {"$ref": "#/components/schemas/IssueDetailsState", "description": "The details of the issue that the task comes from."}
+        "Ingested": {"$ref": "#/components/schemas/IssueVersionState", "description": "The task's issue as `POST /api/v1/tasks/ingest` has last received it."}
         "FreeRetries": {"type": "integer", "description": "Counts retries that were no failed attempts, such as after a conflict; missing means 0. At 30, the task becomes STUCK and the count starts again."}
         "DelayCause": {"type": "string", "description": "The reason code of `Delay`, such as `target_broken`; any word may occur. Ignore it if `Delay` is empty."}
         "Findings": {"type": "array", "items": {"$ref": "#/components/schemas/FindingState"}, "description": "What the worker has noticed about the submission, from TASK_DONE. No guard reads them."}
@@ -8230,7 +8287,7 @@ components:
         "labels": {"$ref": "#/components/schemas/IssueValueState", "description": "Those of the issue's labels that make it a task or a brief, separated by line breaks."}
         "text": {"$ref": "#/components/schemas/IssueValueState", "description": "A hash of the newest title and text that may be given to agents."}
         "reopening": {"$ref": "#/components/schemas/IssueValueState", "description": "The hash of the event that may reopen the issue's task, or empty since the issue was closed."}
-        "received": {"type": "array", "items": {"type": "string", "maxLength": 128}, "maxItems": 16, "description": "The hashes of the latest events, newest last."}
+        "received": {"type": "array", "items": {"type": "string", "maxLength": 128}, "maxItems": 16, "description": "The hashes of the latest events, newest last. Since statechart 13, each may end with that of its delivery id."}
         "processed": {"type": "array", "items": {"type": "string", "maxLength": 128}, "maxItems": 16, "description": "The hashes of the latest events that must not be acted on again, newest last."}
       additionalProperties: false
 

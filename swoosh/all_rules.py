@@ -18,6 +18,7 @@ import swoosh.regions.board.editing
 import swoosh.regions.board.following
 import swoosh.regions.board.forge_events
 import swoosh.regions.board.holding
+import swoosh.regions.board.issue_changes
 import swoosh.regions.board.leases
 import swoosh.regions.board.merge_warnings
 import swoosh.regions.board.merges

@@ -315,7 +315,7 @@ class IssueEventsFact(Body, frozen=True):
     reopening: IssueValue = IssueValue()
     """The hash of the event that may reopen the issue's task, or empty since the issue was closed."""
     received: RequestHashes = ()
-    """The hashes of the latest events, newest last."""
+    """The hashes of the latest events, newest last. Since statechart 13, each may end with that of its delivery id."""
     processed: RequestHashes = ()
     """The hashes of the latest events that must not be acted on again, newest last."""
 

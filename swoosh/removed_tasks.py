@@ -11,7 +11,7 @@ from msgspec import UNSET
 from swoosh.hashing import compute_hex_digest
 from swoosh.hlc import format_timestamp
 from swoosh.principal import WHOOSH_CALLER_PREFIX
-from swoosh.state import BoardTask, Goal, PlanOrigin
+from swoosh.state import BoardTask, Goal, IssueVersion, PlanOrigin
 
 REMOVED_TASK_TITLE = "(removed)"
 """Holds the title of every task that was removed after the retention period, for programs that show a title without
@@ -28,9 +28,9 @@ def strip_task_after_retention(task: BoardTask) -> BoardTask:
     A task that a caller of WHOOSH's routes has completed becomes ACCEPTED.
 
     The task's commits stay, because the user may not have taken its work yet, and a rebuilt target branch must keep
-    that work. Its origin and source stay, so that a plan item or an issue can find the task. Its authors stay if a
-    stranger may have written the task, because any tasks that those agents have added are then treated as a stranger's
-    too.
+    that work. Its origin, its source and its issue's key stay, so that a plan item or an issue can find the task. Its
+    authors stay if a stranger may have written the task, because any tasks that those agents have added are then
+    treated as a stranger's too.
     """
     origin, may_be_strangers = task.origin, task.outside or task.added_by or task.part_of
     return BoardTask(
@@ -47,6 +47,7 @@ def strip_task_after_retention(task: BoardTask) -> BoardTask:
         taken=task.taken,
         source=task.source if task.removed else _hash_source(task.source),
         origin=PlanOrigin(origin.file, origin.digest) if origin else UNSET,
+        ingested=IssueVersion(task.ingested.key, task.ingested.repository) if task.ingested else UNSET,
         goal=Goal() if task.goal else UNSET,
         part_of=task.part_of,
         outside=task.outside,
@@ -81,6 +82,11 @@ def is_task_from_source(task: BoardTask, address: str) -> bool:
     This also works for a removed task, which keeps only a hash of its source.
     """
     return task.source == (_hash_source(address) if task.removed else address)
+
+
+def list_source_spellings(address: str) -> tuple[str, str]:
+    """Return the ``source`` of a task from ``address``, before and after the task's removal."""
+    return address, _hash_source(address)
 
 
 def outcome(task: BoardTask) -> str:

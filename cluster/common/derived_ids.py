@@ -39,7 +39,7 @@ def derive_project_id(value: str) -> str:
     Raises:
         Malformed: the text is empty.
     """
-    value = _strip_unprinted_characters(unicodedata.normalize("NFC", value))
+    value = strip_unprinted_characters(unicodedata.normalize("NFC", value))
     plain = value.strip().lower()
     try:
         if plain == value.strip() and plain != proposal.CLUSTER:
@@ -54,11 +54,11 @@ def derive_project_id(value: str) -> str:
     return proposal.project_id(f"{head}-{tag}")
 
 
-def _strip_unprinted_characters(value: str) -> str:
-    """Remove invisible, private and unassigned characters. Texts keep them, but ids never had them."""
+def strip_unprinted_characters(value: str, keep: str = "") -> str:
+    """Remove invisible, private and unassigned characters, except ``keep``. Texts keep them, but ids never had them."""
     if value.isascii():
         return value
-    return "".join(each for each in value if unicodedata.category(each) not in ("Cf", "Co", "Cn"))
+    return "".join(each for each in value if each in keep or unicodedata.category(each) not in ("Cf", "Co", "Cn"))
 
 
 def strip_zero_width_joiners(value: str) -> str:

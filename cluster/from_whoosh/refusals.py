@@ -4,13 +4,17 @@ It makes only the checks that need no project, has no side effects, and charges 
 (comparison.py) finds out whether the statechart would accept the request.
 """
 
+from collections.abc import Mapping
+from typing import Any
+
 from aiohttp import web
 
+from cluster.common import lenient
 from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_event
 from cluster.http import access, responses
 from cluster.http.authorisation import decide_access
 from cluster.http.request import NODE_APP_KEY, check_media_type
-from cluster.http.whoosh import tasks
+from cluster.http.whoosh import issue_content, issues, tasks
 from swoosh import limits
 from swoosh.errors import Malformed
 
@@ -34,12 +38,21 @@ def predict_refusal(request: web.Request, route: str, body: bytes) -> str | None
             check_media_type(request, responses.JSON_MEDIA_TYPE)
         if route != WEBHOOK_ROUTE and len(body) > limits.BODY_BYTES_MAX:
             raise Malformed(f"the body has more than {limits.BODY_BYTES_MAX} bytes")
+        if route == "POST /api/v1/tasks/ingest":
+            _check_ingested_issue(lenient.parse_json_object(body))
         copy = MirroredRequest(node.signer.now_ms, request.method, request.rel_url.raw_path_qs, body)
         if copy.may_change_projects and not route.endswith("/review"):
             translate_request_to_event(copy, node.config.whoosh)
     except Malformed as error:
         return f"{error.reason}; {_REQUEST_ADVICE}"
     return None
+
+
+def _check_ingested_issue(fields: Mapping[str, Any]) -> None:
+    issue = issues.parse_issue(fields)
+    issues.check_nothing_is_unread(fields, issue)
+    if issue:
+        issue_content.check_nothing_is_lost(issue)
 
 
 def _predict_denial(request: web.Request) -> str | None:

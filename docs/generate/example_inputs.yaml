@@ -92,6 +92,7 @@ CYCLE_ENDED: {}
 CYCLE_INTERRUPTED: {}
 RESULTS_REMOVED: {tasks: [parser], archived: true}
 TASKS_ADDED: {tasks: [{id: parser, title: "Write the GeoJSON parser", text: "Read points and polygons."}, {id: renderer, title: "Draw the map", after: [parser]}]}
+TASK_ISSUE_CHANGED: {task: parser, text: "Read points and lines.", version: {key: "9f86d081884c7d65", revision: 1}}
 TASK_EDITED: {task: parser, title: "Write the GeoJSON parser", text: "Read points, lines and polygons."}
 TASKS_REVISED: {tasks: [{id: renderer, title: "Draw the map as SVG", priority: 1}]}
 TASKS_CONFIGURED: {base: main, target: swoosh/merged, check: "make test", approvals: 1, tries: 3}

@@ -41,11 +41,14 @@ from swoosh.state.board.following import Following, RebuildAnswer, RebuildChoice
 from swoosh.state.board.merge_queue import Check, CheckOutcome, CheckPurpose, MergeQueue, MergeWarning, RunningCheck
 from swoosh.state.board.messages import AgentInputRequest, AnsweredQuestion, Choice, RequestKind, TaskMessage
 from swoosh.state.board.plans import (
+    ISSUE_CLOSED_REASON,
+    ISSUE_REOPENED_REASON,
     PRIORITY_LOWEST,
     PRIORITY_NORMAL,
     TASK_ORDER_SPACING,
     Goal,
     IssueDetails,
+    IssueVersion,
     PlanOrigin,
     ProposedTask,
 )
@@ -153,6 +156,8 @@ __all__ = [
     "DEFAULT_PHASE_DURATION_MS",
     "EMPTY_PROJECT_STATE_HASH",
     "ENTRIES_PER_CHUNK",
+    "ISSUE_CLOSED_REASON",
+    "ISSUE_REOPENED_REASON",
     "PRIORITY_LOWEST",
     "PRIORITY_NORMAL",
     "REGION_TYPES",
@@ -218,6 +223,7 @@ __all__ = [
     "Identity",
     "IngestionRegion",
     "IssueDetails",
+    "IssueVersion",
     "LedgerHorizonsRegion",
     "LicenseRegion",
     "LifecycleRegion",

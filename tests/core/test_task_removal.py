@@ -12,7 +12,7 @@ from swoosh.hashing import hash_collection_entries
 from swoosh.outcome import Accepted, Code, Refused
 from swoosh.principal import WHOOSH_CALLER_PREFIX
 from swoosh.regions.board.removal import iter_removable_tasks
-from swoosh.state import BoardTask, Goal, PlanOrigin
+from swoosh.state import BoardTask, Goal, IssueVersion, PlanOrigin
 from tests.helpers.core.removal import expire, remove_finished
 from tests.helpers.core.solo_board import SoloBoard
 
@@ -88,7 +88,9 @@ def test_no_text_stays_and_the_record_has_the_hash_of_what_has_left(story):
 def test_only_known_members_of_a_task_stay():
     """A new member is left out, unless somebody decides that it is needed and holds no text."""
     texts = dict.fromkeys(BoardTask.__struct_fields__, TEXT)
+    texts["ingested"] = IssueVersion("key", "repository", title=TEXT, text=TEXT, labels=TEXT, priority=TEXT)
     full = BoardTask(**texts | {"attempts": (), "origin": PlanOrigin("f"), "goal": Goal(), "removed": msgspec.UNSET})
+    assert removed_tasks.strip_task_after_retention(full).ingested == IssueVersion("key", "repository")
     kept = {
         name
         for name, value in msgspec.structs.asdict(removed_tasks.strip_task_after_retention(full)).items()
@@ -153,7 +155,7 @@ _VALUES = {
     **dict.fromkeys(("reason", "title", "text", "answer", "agent", "by", "branch", "evidence"), TEXT),
     **{"lease_ms": 60_000, "number": 1, "url": URL, "merged": OTHER, "verdict": "approve", "kind": "question"},
     **{"events": {"comment-1": 1}, "action": "retry", "role": "review", "outcome": "failed", "started_ms": 1},
-    **{"revision": 1, "results": [], "criterion": "c1", "subject": "plan:1"},
+    **{"revision": 1, "results": [], "criterion": "c1", "subject": "plan:1", "version": {}},
 }
 _ABOUT_ONE_TASK = [
     row.name

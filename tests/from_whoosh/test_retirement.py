@@ -293,6 +293,14 @@ async def test_exactly_the_callers_that_the_routes_refuse_are_predicted(site, ro
     assert {each.partition(":")[0] for each in predicted} == denied
 
 
+async def test_an_issue_that_would_be_refused_for_its_labels_is_predicted(site):
+    site.configure(access=BearerAccessConfig(anonymous=frozenset({"service"})))
+    site.switch("legacy")
+    site.documents.setdefault("tasks/ingest", {})
+    await site.ask.session.post(f"{site.ask.base}/api/v1/tasks/ingest", json={"title": "A", "labels": ["x" * 129]})
+    assert "labels: a text has 129 characters" in str(await site.risks("caller"))
+
+
 async def test_a_missing_helper_role_file_setting_and_node_are_named(site):
     site.configure(profiles={})
     output = await site.run("rollout", "status")

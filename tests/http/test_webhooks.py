@@ -532,7 +532,5 @@ async def test_an_event_that_concerns_nobody_may_have_any_length(site: WebhookPr
     long = Issue(forge, "stranger")
     long.text = "x" * (2 * limits.BODY_BYTES_MAX)
     assert (await site.hears(forge, long.opened())).status == 200, "no task, so nothing has to be kept"
-    refused = await site.hears(forge, long.labelled("mona"))
-    assert (refused.status, str(limits.BRIEF_CHARS_MAX) in refused.body["error"]) == (400, True)
     long.text *= 10
     assert (await site.hears(forge, long.opened())).status == 413

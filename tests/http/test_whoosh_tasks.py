@@ -87,12 +87,11 @@ async def test_labels_and_priority_come_back_and_choose_no_agent(node, ask, labe
     assert not regions(node, "atlas").tasks.entries["issue-1"].labels
 
 
-async def test_labels_that_cannot_be_kept_do_not_refuse_the_issue(ask):
-    labels = [SECRET, "x" * 129, *(f"label-{number}" for number in range(2_000))]
-    reply = await ingest(ask, labels=labels, priority=SECRET)
-    assert [warning.partition(":")[0] for warning in reply.body["warnings"]] == ["labels", "priority"]
+async def test_a_secret_in_a_label_is_redacted_in_place(ask):
+    reply = await ingest(ask, labels=[f"key {SECRET}", "bug"], priority=SECRET)
+    assert reply.body["warnings"] == ["labels[0]: a secret is redacted", "priority: a secret is redacted"]
     task = await shown(ask)
-    assert (task["labels"], task["priority"]) == (labels[2 : limits.ISSUE_LABELS_MAX], "normal")
+    assert (task["labels"], task["priority"]) == (["key [REDACTED]", "bug"], "[REDACTED]")
 
 
 # --- results ----------------------------------------------------------------------------------------------------------

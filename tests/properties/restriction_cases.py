@@ -126,7 +126,8 @@ def _build_task_cases():
 
     stop = move("TASK_STOPPED")
     revisions = (_revise(drop="gone"), _revise(reopen="back"), _revise(title="Another"))
-    yield "a stopped task", Case([add(), stop], is_stopped, _task, revisions)
+    issue_changes = tuple(move("TASK_ISSUE_CHANGED", action=each) for each in ("drop", "reopen"))
+    yield "a stopped task", Case([add(), stop], is_stopped, _task, (*revisions, *issue_changes))
     brief = [move("COUNCIL_BOARD_SET"), move("BRIEF_ADDED")]
     yield "a stopped task: a brief", Case([*brief, stop], is_stopped, _task)
     commanded = [add(acceptance="./accept")]

@@ -63,6 +63,7 @@ class WebhookReader(ABC):
     Attributes:
         name: the forge's name in messages.
         event_header: the header that names the event of a webhook.
+        delivery_headers: the headers that may have the id of a delivery, which a copy shares. The first one counts.
         issue_events: the events that concern issues.
         address_members: the fields of a webhook's repository that contain its addresses.
     """
@@ -70,8 +71,13 @@ class WebhookReader(ABC):
     kind: ClassVar[ForgeKind]
     name: ClassVar[str]
     event_header: ClassVar[str]
+    delivery_headers: ClassVar[tuple[str, ...]]
     issue_events: ClassVar[tuple[str, ...]] = ("issues",)
     address_members: ClassVar[tuple[str, ...]] = ("clone_url", "html_url", "ssh_url")
+
+    def read_delivery_id(self, headers: Mapping[str, str]) -> str:
+        """Return the id of a webhook's delivery, or an empty string if it has none."""
+        return next((headers[name] for name in self.delivery_headers if name in headers), "")
 
     @abstractmethod
     def create_signature_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
@@ -92,6 +98,7 @@ class GitHubWebhookReader(WebhookReader):
     kind = ForgeKind.GITHUB
     name = "GitHub"
     event_header = "X-GitHub-Event"
+    delivery_headers = ("X-GitHub-Delivery",)
 
     def create_signature_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
         return HexSignatureVerifier(secret, headers, "X-Hub-Signature-256", prefix="sha256=")
@@ -118,6 +125,7 @@ class GitLabWebhookReader(WebhookReader):
     kind = ForgeKind.GITLAB
     name = "GitLab"
     event_header = "X-Gitlab-Event"
+    delivery_headers = ("webhook-id", "Idempotency-Key", "X-Gitlab-Event-UUID")
     issue_events = ("Issue Hook", "Confidential Issue Hook")
     address_members = ("git_http_url", "web_url", "git_ssh_url")
 
@@ -160,6 +168,7 @@ class GiteaWebhookReader(WebhookReader):
     kind = ForgeKind.GITEA
     name = "Gitea"
     event_header = "X-Gitea-Event"
+    delivery_headers = ("X-Gitea-Delivery",)
 
     def create_signature_verifier(self, secret: str, headers: Mapping[str, str]) -> WebhookVerifier:
         return HexSignatureVerifier(secret, headers, "X-Gitea-Signature")

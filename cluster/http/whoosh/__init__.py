@@ -26,8 +26,10 @@ from cluster.http.whoosh import (
     unserved,
     webhooks,
 )
+from cluster.http.whoosh.ingested_issues import SOURCE_INDEX
 from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
+from cluster.node.source_index import TaskSourceIndex
 from cluster.node.task_index import TaskStatusIndex
 from cluster.security.permissions import Permission
 
@@ -40,6 +42,7 @@ def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
     app[tasks.TASK_STATUS_INDEX] = TaskStatusIndex(node.machine, node.clock)
     app[webhooks.ISSUE_LOCKS] = WeakValueDictionary()
     app[ingest.SOURCE_LOCKS] = WeakValueDictionary()
+    app[SOURCE_INDEX] = TaskSourceIndex()
     app[stated_times.SENDER_CLOCKS] = stated_times.SenderClocks()
     app[arrival.FREEZE_DETECTOR] = arrival.FreezeDetector(node.clock)
     app.cleanup_ctx.append(arrival.run_freeze_detector)

@@ -1,6 +1,6 @@
 """Serves `POST /api/v1/tasks/ingest`, WHOOSH's route for adding issues and ingestion sources to a project.
 
-An issue becomes a task on its project's board.
+An issue becomes a task on its project's board, which follows the issue when that is ingested again.
 
 The sources from which a project's content is ingested are the addresses that a request lists, or else the repository.
 An issue is not a source.
@@ -19,7 +19,7 @@ from cluster.common import derived_ids, lenient
 from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.request import NODE_APP_KEY, get_request_deadline
-from cluster.http.whoosh import adapter, arrival, issues, reading, tasks
+from cluster.http.whoosh import adapter, arrival, issues, reading
 from cluster.http.whoosh.adapter import (
     AlreadyDoneDecision,
     IntentResolver,
@@ -27,10 +27,10 @@ from cluster.http.whoosh.adapter import (
     TransitionIntent,
     WhooshRequest,
 )
-from cluster.http.whoosh.issues import ReceivedIssue
+from cluster.http.whoosh.ingested_issues import decide_on_ingested_issue
+from cluster.http.whoosh.issue_content import prepare_task_content
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.indexes import ProjectIndex
-from cluster.node.node import Node
 from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
@@ -50,7 +50,7 @@ Without the lock, concurrent proposals would make each other stale.
 
 @requires(Permission.WHOOSH_ROLE, "service")
 async def post_ingest(request: web.Request) -> web.Response:
-    """Propose TASKS_ADDED for an issue, in the project that the body names by id or by repository.
+    """Propose TASKS_ADDED or TASK_ISSUE_CHANGED for an issue, in the project that the body names by id or repository.
 
     For new sources, first propose INGESTION_SOURCES_RESOLVED, or INGESTION_REINDEX_REQUESTED if the content is already
     indexed. Do not propose anything that already exists.
@@ -62,6 +62,9 @@ async def post_ingest(request: web.Request) -> web.Response:
     if missing is not None:
         return responses.build_outcome_response(missing)
     issue = issues.parse_issue(fields)
+    if node.chart.version != "12":  # nodes of 0.14.0 may still serve, and ignore what they cannot read
+        issues.check_nothing_is_unread(fields, issue)
+    content = issue and prepare_task_content(node, issue, can_refuse=arrival.IMPORT_HEADER not in request.headers)
     listed = read_listed_sources(fields)
     where = issues.list_repository_urls(fields)
     wanted = listed or where[:1]
@@ -87,39 +90,9 @@ async def post_ingest(request: web.Request) -> web.Response:
         await try_add_repository_source(request, call, project_id, where)
     elif (resolved := await add_ingestion_sources(request, call, project_id, listed)).status != HTTPStatus.OK:
         return resolved
-    return await adapter.propose_and_respond(
-        request, call, project_id, partial(_decide_issue_addition, node, issue, wanted), is_current=True
-    )
-
-
-def _decide_issue_addition(
-    node: Node, issue: ReceivedIssue, sources: tuple[str, ...], project: Project
-) -> RequestDecision:
-    regions = as_project(project.regions)
-    issue_details = issues.select_storable_issue_details(node, issue)
-    name = issue.derive_task_id(regions)
-    says = {"project_id": project.id, "sources": list(sources), "task_id": f"{project.id}.{name}"}
-    says |= adapter.build_warnings_field(issue_details.warnings)
-    if existing_task := regions.tasks.entries.get(name):
-        return build_already_added_decision(name, says | tasks.build_removal_fields(existing_task))
-    return build_add_task_intent(
-        name, issue, issues.build_issue_transition_inputs(issue, issue_details, outside=True), says
-    )
-
-
-def build_add_task_intent(
-    name: str, issue: ReceivedIssue, wording: Mapping[str, Any], says: Mapping[str, Any]
-) -> TransitionIntent:
-    """Build the TASKS_ADDED transition for an issue. Another request may add the same issue at the same time."""
-    inputs = {"tasks": [{"id": name, "source": issue.address, **wording}]}
-    return TransitionIntent("TASKS_ADDED", inputs, ("task",), says=says, asked={"task": name}, may_be_overtaken=True)
-
-
-def build_already_added_decision(name: str, says: Mapping[str, Any]) -> AlreadyDoneDecision:
-    """Return the decision that nothing needs to be proposed, because the board already has the issue's task
-    ``name`` as the request describes it.
-    """
-    return AlreadyDoneDecision(says, [("task",)], asked={"task": name})
+    assert content is not None, "it is prepared for every issue"
+    decide = partial(decide_on_ingested_issue, request, issue, content, wanted)
+    return await adapter.propose_and_respond(request, call, project_id, decide, is_current=True)
 
 
 async def find_project_by_repository(request: web.Request, spelled: tuple[str, ...]) -> str | None:

@@ -4,7 +4,8 @@ issue_order.py has the rules. An event is marked as processed only afterwards, s
 has begun. An event without a time is not recorded.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from typing import Any
 
 import msgspec
 from aiohttp import web
@@ -19,7 +20,6 @@ from cluster.http.whoosh.issue_order import EventStanding, IssueSnapshot
 from cluster.network.repositories import qualify_repository_id
 from swoosh import canonical
 from swoosh.addresses import AddressGrammar
-from swoosh.errors import Malformed
 from swoosh.facts import ISSUE_KIND, IssueEventsFact, StoredFact
 from swoosh.hashing import compute_hex_digest
 from swoosh.issue_facts import cite_issue_fact
@@ -31,22 +31,18 @@ WITH_TASK_MS = 36_500 * DAY_MS
 RECORDING_ATTEMPTS_MAX = 16
 
 
-def read_update_time_ms(event: IssueEvent) -> int:
-    """Return the `updated_at` of an event's issue, or 0 if it has none that can be read."""
-    text = lenient.get_first_text_field(event.issue, "updated_at")
-    try:
-        return lenient.parse_time_field_ms({"time": text.removesuffix(" UTC")}, "time")  # as older GitLabs write it
-    except Malformed:
-        return 0
-
-
 class RecordedIssueEvent:
     """Orders one event among the other events of its issue."""
 
-    def __init__(self, request: web.Request, event: IssueEvent, snapshot: IssueSnapshot) -> None:
+    def __init__(self, request: web.Request, event: IssueEvent, snapshot: IssueSnapshot, delivery: str) -> None:
         self._request = request
         self._node = request.app[NODE_APP_KEY]
         self._snapshot = snapshot
+        self._body = snapshot.id
+        # Nodes of 0.14.0 know an event by its body alone.
+        has_delivery = delivery and self._node.chart.version != "12"
+        self._delivery = compute_hex_digest("delivery", canonical.encode(ascii(delivery)))[:8] if has_delivery else ""
+        self._age_ms = arrival.estimate_arrival_ms(request) - snapshot.updated_ms
         address = lenient.get_first_text_field(event.issue, "html_url", "url")
         issue = [qualify_repository_id(event.identity), event.number] if event.identity else [address]
         webhook = [request.path, request.query.get("project", "")]
@@ -72,6 +68,8 @@ class RecordedIssueEvent:
         """Hold back a step unless its transition ``is_allowed``. Any other becomes stale with the next event."""
         if not isinstance(decision, TransitionIntent):
             return decision
+        if issue_order.is_repetition(self._snapshot):  # the body alone would find the earlier event's outcome
+            decision = decision._replace(generation=(*decision.generation, self._snapshot.id))
         if not is_allowed(decision.transition):
             return decision._replace(refusal=build_late_event_response())
         if not self.is_ordered or (fact := self._get_fact()) is None:
@@ -86,7 +84,9 @@ class RecordedIssueEvent:
         if missing := await self._read_current_state():
             return responses.build_outcome_response(missing)
         self._has_task = self._is_kept_for_task()
-        return await self._update_fact(self._add_event, has_task=self._has_task or self._snapshot.text is not None)
+        return await self._update_fact(
+            self._identify_and_add, has_task=self._has_task or self._snapshot.text is not None
+        )
 
     def note_outcome(self, *, has_task: bool, is_processed: bool) -> None:
         """Note whether the issue has a task now, and whether another delivery of the event must do nothing."""
@@ -126,6 +126,11 @@ class RecordedIssueEvent:
     async def _read_current_state(self) -> Unavailable | None:
         return await self._node.reader.read("linearizable", get_request_deadline(self._request))
 
+    def _identify_and_add(self, known: IssueEventsFact) -> IssueEventsFact:
+        event_id = issue_order.identify_event(known, self._body, self._delivery, self._age_ms)
+        self._snapshot = self._snapshot._replace(id=event_id)
+        return self._add_event(known)
+
     def _add_event(self, known: IssueEventsFact) -> IssueEventsFact:
         return issue_order.add_event(known, self._snapshot, arrival.estimate_send_time(self._request))
 
@@ -143,8 +148,9 @@ class RecordedIssueEvent:
         return fact is not None and fact.expires_at - fact.observed_at > WITHOUT_TASK_MS
 
 
-def build_late_event_response() -> web.Response:
-    """Build the response to an event that has nothing left to do."""
-    response = responses.build_ignored_response("this event was processed before, or a newer one has overtaken it")
+def build_late_event_response(says: Mapping[str, Any] | None = None) -> web.Response:
+    """Build the response to an event that has nothing left to do. ``says`` holds further fields."""
+    reason = "this event was processed before, or a newer one has overtaken it"
+    response = responses.build_ok_response({**(says or {}), "success": True, "ignored": True, "reason": reason})
     response[adapter.IS_LATE_KEY] = True
     return response

@@ -1,4 +1,4 @@
-"""Parses an issue from `POST /api/v1/tasks/ingest` or a webhook, and turns it into a task."""
+"""Parses an issue from `POST /api/v1/tasks/ingest` or a webhook, and derives the id of a numbered issue's task."""
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple
@@ -6,22 +6,31 @@ from typing import Any, NamedTuple
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.agents.issues.policy.issue_tasks import derive_issue_task_id, qualify_issue_task_id
 from cluster.common import derived_ids, lenient
+from cluster.common.received_text import ZERO_WIDTH_JOINERS, sanitize_text
 from cluster.network.repositories import normalize_repository_address
-from cluster.node.node import Node
 from swoosh import limits
+from swoosh.errors import Malformed
 from swoosh.hashing import compute_hex_digest
 from swoosh.removed_tasks import is_task_from_source
-from swoosh.state import BoardTask, ProjectRegions
+from swoosh.state import ProjectRegions
 from swoosh.task_ids import derive_task_id
 
 _REPOSITORY_URL_FIELDS = tuple(
     dict.fromkeys(name for forge in WEBHOOK_READERS.values() for name in forge.address_members)
 )
 """These fields of a repository object hold its addresses."""
+_TEXT_FIELDS = (("title", "task_title"), ("body", "description"), ("number", "iid", "issue_number"), ("priority",))
 
 
 class ReceivedIssue(NamedTuple):
-    """Holds an issue as it was sent. A missing text is empty. ``repositories`` are the addresses of its repository."""
+    """Holds an issue as it was sent, however long it is. A missing text is empty.
+
+    Attributes:
+        repositories: These are the addresses of its repository.
+        missing: It names those of ``title``, ``text``, ``labels`` and ``priority`` about which the request is silent.
+        is_closed: It is None if the request has no state.
+        updated_ms: It is 0 if the request has no such time that can be read.
+    """
 
     number: str
     title: str
@@ -30,36 +39,29 @@ class ReceivedIssue(NamedTuple):
     labels: tuple[str, ...]
     priority: str
     repositories: tuple[str, ...]
+    missing: frozenset[str]
+    is_closed: bool | None
+    updated_ms: int
 
     def derive_task_id(self, regions: ProjectRegions) -> str:
-        """Return the id of the issue's task in a project.
+        """Return the id that the issue's task usually has in a project.
 
-        If the issue has no number, derive the id from its title, and lengthen the id if the task of another issue
+        If the issue has no number, derive the id from its title, and lengthen the id if the task of another address
         already has it.
         """
         if self.number:
             return derive_task_id_from_issue_number(regions, self.number, self.address, self.repositories)
-        return _make_task_id_unique(
-            regions,
-            _qualify_task_id_by_repository(
-                regions, derive_task_id(derived_ids.strip_zero_width_joiners(self.title)), self.repositories
-            ),
-            self.address,
-        )
+        return _make_task_id_unique(regions, self.derive_id_from_title(regions), self.address)
+
+    def derive_id_from_title(self, regions: ProjectRegions) -> str:
+        """Return the id that the issue's title suggests, which the task of another issue may have."""
+        name = derive_task_id(derived_ids.strip_zero_width_joiners(clean_as_earlier_releases(self.title)))
+        return _qualify_task_id_by_repository(regions, name, self.repositories)
 
 
-class StorableIssueDetails(NamedTuple):
-    """Holds the labels and the priority that a task keeps of its issue. ``warnings`` tell the caller what was left
-    out.
-    """
-
-    labels: tuple[str, ...]
-    priority: str | None
-    warnings: tuple[str, ...]
-
-    def differs_from_task(self, task: BoardTask) -> bool:
-        """Return whether the labels or the priority that ``task`` has stored differ from these details."""
-        return bool(task.issue and (task.issue.labels, task.issue.priority) != (self.labels, self.priority))
+def clean_as_earlier_releases(text: str) -> str:
+    """Return a sanitized text as tasks have it that were added before 0.15.0, which keeps more characters."""
+    return sanitize_text(derived_ids.strip_unprinted_characters(text, keep=ZERO_WIDTH_JOINERS))
 
 
 def parse_issue(said: Mapping[str, Any]) -> ReceivedIssue | None:
@@ -67,11 +69,11 @@ def parse_issue(said: Mapping[str, Any]) -> ReceivedIssue | None:
 
     If the issue has an address but no title, use the address as its title.
 
-    Raise ``Malformed`` if a text is too long to be stored.
+    Raise ``Malformed`` if an address is too long to be stored.
     """
-    inner = {**lenient.get_object_field(said, "task"), **lenient.get_object_field(said, "issue")}
+    inner = _get_nested_issue(said)
     issue = {**said, **inner}
-    title = lenient.get_first_text_field(issue, "title", "task_title", max_chars=limits.TEXT_CHARS_MAX)
+    title = lenient.get_first_text_field(issue, "title", "task_title")
     addressed = issue if title else {"issue_url": said.get("issue_url"), **inner}
     address = lenient.get_first_text_field(
         addressed, "html_url", "issue_url", "url", max_chars=limits.ADDRESS_CHARS_MAX
@@ -84,15 +86,54 @@ def parse_issue(said: Mapping[str, Any]) -> ReceivedIssue | None:
     named = (
         lenient.get_first_text_field(label, "name", "title") for label in lenient.get_object_list_field(issue, "labels")
     )
+    is_sent = {
+        "title": bool(title),
+        "text": "body" in issue or "description" in issue,
+        "labels": "labels" in issue,
+        "priority": "priority" in issue,
+    }
+    state = lenient.get_first_text_field(issue, "state").lower()
     return ReceivedIssue(
         number=number,
         title=title or address,
-        text=lenient.get_first_text_field(issue, "body", "description", max_chars=limits.BRIEF_CHARS_MAX),
+        text=lenient.get_first_text_field(issue, "body", "description"),
         address=address,
         labels=tuple(dict.fromkeys(filter(None, (*lenient.get_text_list_field(issue, "labels"), *named)))),
         priority=lenient.get_first_text_field(issue, "priority"),
         repositories=list_repository_urls(said),
+        missing=frozenset(name for name in is_sent if not is_sent[name]),
+        is_closed=state == "closed" if state else None,
+        updated_ms=read_update_time_ms(issue),
     )
+
+
+def _get_nested_issue(said: Mapping[str, Any]) -> dict[str, Any]:
+    return {**lenient.get_object_field(said, "task"), **lenient.get_object_field(said, "issue")}
+
+
+def check_nothing_is_unread(said: Mapping[str, Any], issue: ReceivedIssue | None) -> None:
+    """Raise ``Malformed`` if a request says something about an issue that ``parse_issue`` could not read."""
+    fields = {**said, **_get_nested_issue(said)}
+    if issue is None:
+        if unread := next((name for name in ("issue", "task", "body", "description") if fields.get(name)), None):
+            raise Malformed(f"{unread}: an issue needs a title or an html_url, in an object issue or at the top level")
+        return
+    for names in _TEXT_FIELDS:
+        lenient.check_text_field(fields, *names)
+    labels = fields.get("labels") or []
+    for label in labels if isinstance(labels, list) else [labels]:
+        is_named = isinstance(label, dict) and lenient.get_first_text_field(label, "name", "title")
+        if label and not (is_named or isinstance(label, str)):
+            raise Malformed("labels: expected texts, or objects with a name")
+
+
+def read_update_time_ms(issue: Mapping[str, Any]) -> int:
+    """Return the `updated_at` of an issue, or 0 if it has none that can be read."""
+    text = lenient.get_first_text_field(issue, "updated_at")
+    try:
+        return lenient.parse_time_field_ms({"time": text.removesuffix(" UTC")}, "time")  # as older GitLabs write it
+    except Malformed:
+        return 0
 
 
 def list_repository_urls(said: Mapping[str, Any]) -> tuple[str, ...]:
@@ -141,34 +182,3 @@ def _qualify_task_id_by_repository(regions: ProjectRegions, name: str, where: tu
     return qualify_issue_task_id(
         name, normalize_repository_address(regions.meta.repository), places, regions.tasks.entries
     )
-
-
-def select_storable_issue_details(node: Node, issue: ReceivedIssue) -> StorableIssueDetails:
-    """Return the labels and the priority of ``issue``, as far as they can be stored.
-
-    Add a warning for each value that is left out.
-
-    A value that cannot be stored never causes the issue to be refused.
-    """
-
-    def fits(text: str) -> bool:
-        return 0 < len(text) <= limits.NAME_CHARS_MAX and not node.secret_check.scanner.scan(text)
-
-    labels = tuple(filter(fits, issue.labels[: limits.ISSUE_LABELS_MAX]))
-    priority = issue.priority if fits(issue.priority) else None
-    rule = f"at most {limits.NAME_CHARS_MAX} characters and nothing that looks like a secret"
-    warnings = []
-    if lost := len(issue.labels) - len(labels):
-        warnings.append(f"labels: {lost} left out; a task keeps the first {limits.ISSUE_LABELS_MAX}, each with {rule}")
-    if issue.priority and not priority:
-        warnings.append(f"priority: left out; it may have {rule}")
-    return StorableIssueDetails(labels, priority, tuple(warnings))
-
-
-def build_issue_transition_inputs(issue: ReceivedIssue, kept: StorableIssueDetails, *, outside: bool) -> dict[str, Any]:
-    """Build the inputs with which TASKS_ADDED and TASK_EDITED describe an issue.
-
-    ``outside`` says that a stranger may have written the text.
-    """
-    details = {"labels": list(kept.labels), "priority": kept.priority}
-    return {"title": issue.title, "text": issue.text, "outside": outside, "issue": details}

@@ -13,12 +13,13 @@ ingestion source of the project. That label creates the project if the repositor
 A forge waits only seconds for the response and does not resend an event by itself. So this node keeps processing an
 event that the cluster could not decide in time, and issue_events.py puts the events of all nodes into order. A person
 may have the forge deliver an event again. The repeated event has the same body, so it gets the first response again.
-Irrelevant events get a 200, however long they are, because GitLab disables a webhook after four errors.
+Irrelevant events get a 200, however long they are, because GitLab disables a webhook after four errors. A task keeps
+the beginning of an issue that is too long for it.
 """
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from functools import partial
+from functools import cache, partial
 from http import HTTPStatus
 from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
@@ -26,6 +27,7 @@ from weakref import WeakValueDictionary
 import structlog
 from aiohttp import web
 
+from cluster.agents.forges.policy.material import Part
 from cluster.agents.forges.policy.trust import TextTrust, decide_agent_text
 from cluster.agents.forges.webhooks import WEBHOOK_READERS, IssueEvent
 from cluster.agents.issues.policy.issue_tasks import (
@@ -50,6 +52,8 @@ from cluster.http.request import NODE_APP_KEY, check_media_type, get_request_con
 from cluster.http.whoosh import adapter, arrival, briefs, ingest, issue_events, issues, repositories
 from cluster.http.whoosh.adapter import IntentResolver, TransitionIntent, WhooshRequest
 from cluster.http.whoosh.ingest import GITEA_TASK_LABEL
+from cluster.http.whoosh.ingested_issues import build_add_task_intent, build_already_added_decision
+from cluster.http.whoosh.issue_content import prepare_task_content
 from cluster.http.whoosh.issue_events import RecordedIssueEvent
 from cluster.http.whoosh.issue_order import EventStanding, IssueSnapshot
 from cluster.http.whoosh.issue_owners import find_issue_projects
@@ -86,6 +90,10 @@ The future resolves to the response that the event would have got.
 NO_PROJECT_ADVICE = (
     "run `swoosh up` in the repository, set up a runner with `swoosh invite NAME --repository URL`, "
     "or name the project in the webhook's address: ?project=NAME"
+)
+REPLACED_LABELS_ADVICE = (
+    "If a program has set the label with PUT .../labels, Gitea's event does not show it. "
+    "Add the label with POST .../labels, or take it off and put it on again"
 )
 
 EventProcessor = Callable[[], Awaitable[web.Response]]
@@ -131,7 +139,9 @@ async def _record_and_apply_event(
 ) -> web.Response:
     """Record an event among the others of its issue, and then do what no newer event contradicts."""
     meaning = _ClassifiedIssueEvent.from_event(request.app[NODE_APP_KEY].config.issues, call.caller.name, event)
-    order = RecordedIssueEvent(request, event, _build_issue_snapshot(call, event, meaning, is_brief=is_brief))
+    snapshot = _build_issue_snapshot(call, event, meaning, is_brief=is_brief)
+    delivery = WEBHOOK_READERS[call.caller.name].read_delivery_id(request.headers)
+    order = RecordedIssueEvent(request, event, snapshot, delivery)
     if (failed := await order.record()) is not None:
         return failed
     if is_brief:
@@ -147,8 +157,8 @@ def _build_issue_snapshot(
 ) -> IssueSnapshot:
     text = hash_title_and_text(lenient.get_first_text_field(event.issue, "title"), sanitize_text(meaning.source))
     return IssueSnapshot(
-        body=compute_hex_digest("body", call.body)[:16],
-        updated_ms=issue_events.read_update_time_ms(event),
+        id=compute_hex_digest("body", call.body)[:16],
+        updated_ms=issues.read_update_time_ms(event.issue),
         is_open=event.is_open,
         labels=event.labels & {*meaning.labels, BRIEF_ISSUE_LABEL},
         text=text if meaning.releases or is_brief else None,
@@ -332,9 +342,13 @@ async def _sync_task_with_issue(
             return reopening
     if (issue := issues.parse_issue(_build_ingest_request_body(event))) is None:
         raise Malformed("the issue has neither a title nor an address")
+    read_text = cache(partial(decide_agent_text, meaning.source, meaning.authors, title=issue.title))
+    if len(meaning.source) > limits.BRIEF_CHARS_MAX:  # only all of it shows what is hidden, and that takes seconds
+        for collaborators in {meaning.collaborators, meaning.authors}:
+            await asyncio.to_thread(read_text, collaborators)
 
     def decide_on_text(project: Project) -> adapter.RequestDecision:
-        decision = _decide_on_eligible_issue(node, issue, meaning, project)
+        decision = _decide_on_eligible_issue(node, issue, meaning, read_text, project)
         has_same_text = isinstance(decision, adapter.AlreadyDoneDecision)
         if has_same_text and reopening is not None and adapter.IS_APPLIED_KEY in reopening:
             return reopening  # the event has changed the task, so it is no duplicate
@@ -355,7 +369,8 @@ def _build_ingest_request_body(event: IssueEvent) -> dict[str, Any]:
 def _explain_why_issue_gets_no_task(label: str, event: IssueEvent) -> str:
     """Explain why an open issue does not become a task."""
     if label not in event.labels:
-        return f"issue {event.number} is not labelled {label}, and its author is not in issues.authors"
+        reason = f"issue {event.number} is not labelled {label}, and its author is not in issues.authors"
+        return f"{reason}. {REPLACED_LABELS_ADVICE}" if event.hides_label else reason
     return (
         f"nothing shows that somebody with rights put the label {label} on issue {event.number} as it is now; "
         "a collaborator can take it off and put it on again"
@@ -428,39 +443,50 @@ def _decide_on_closed_issue(event: IssueEvent, project: Project) -> TransitionIn
 
 
 def _decide_on_eligible_issue(
-    node: Node, issue: ReceivedIssue, meaning: _ClassifiedIssueEvent, project: Project
+    node: Node,
+    issue: ReceivedIssue,
+    meaning: _ClassifiedIssueEvent,
+    read_text: Callable[[frozenset[str]], Part],
+    project: Project,
 ) -> adapter.RequestDecision:
     """Decide what to do with an issue that may become a task: propose TASKS_ADDED or TASK_EDITED, or leave the board as
     it is.
+
+    ``read_text`` returns what agents get of the issue if the given accounts are collaborators.
 
     If the forge does not say which labels have changed, an edited text is accepted only if the issue had that text when
     its label was last removed and added again.
     """
     regions = as_project(project.regions)
-    issue_details = issues.select_storable_issue_details(node, issue)
     name = issue.derive_task_id(regions)
     task = regions.tasks.entries.get(name)
     is_followed = is_followed_with_token(name, regions.tasks.rules)
     will_be_checked = is_followed and task is None
     collaborators = meaning.authors if will_be_checked and meaning.is_inside else meaning.collaborators
-    text = decide_agent_text(meaning.source, meaning.authors, collaborators, title=issue.title)
+    text = read_text(collaborators)
     if text.trust is TextTrust.ONLY_HIDDEN:
         return responses.build_ignored_response("the issue has only hidden text, which agents do not get")
     source_hash = hash_title_and_text(issue.title, issue.text)
     outside = text.is_outside
-    if task and (task.title, task.text) == (issue.title, issue.text):  # it keeps its reading
+    kept = prepare_task_content(node, issue, can_refuse=False)
+    if task and (task.title, task.text) == (kept.title, kept.text):  # it keeps its reading
         outside = task.outside or not (is_followed or meaning.is_inside)
     else:
-        issue = issue._replace(title=text.title, text=sanitize_text(text.text))
-    wording = issues.build_issue_transition_inputs(issue, issue_details, outside=outside)
-    says = _build_task_id_fields(project, name) | adapter.build_warnings_field(issue_details.warnings)
+        kept = prepare_task_content(
+            node, issue._replace(title=text.title, text=sanitize_text(text.text)), can_refuse=False
+        )
+    wording = kept.build_inputs(outside=outside)
+    says = _build_task_id_fields(project, name) | adapter.build_warnings_field(kept.warnings)
     if task is None:
-        return ingest.build_add_task_intent(name, issue, wording, says)
+        return build_add_task_intent(name, issue, wording, says)
     if task.removed:
         return _build_removed_task_response(name, task)
-    if (task.title, task.text, task.outside) == (issue.title, issue.text, task.outside or wording["outside"]):
-        if not (issue_details.differs_from_task(task) and can_change_task_text(task)):
-            return ingest.build_already_added_decision(name, says)
+    if (task.title, task.text, task.outside) == (kept.title, kept.text, task.outside or outside):
+        if not kept.has_other_details(task):
+            return build_already_added_decision(name, says)
+        if not can_change_task_text(task):
+            warning = f"labels: task {name} is {task.state}, so the board keeps its earlier labels"
+            return build_already_added_decision(name, says | adapter.build_warnings_field([*kept.warnings, warning]))
     elif outside and is_followed:
         return _build_left_to_polling_response(name)
     elif meaning.is_label_unsure and read_latest_issue_note(task, IssueNoteTopic.LABEL) != source_hash:

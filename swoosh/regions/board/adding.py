@@ -17,7 +17,7 @@ from msgspec.structs import asdict, replace
 from swoosh import briefs, limits
 from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refused
 from swoosh.guards import signed_by_operator
-from swoosh.inputs import Inputs, Text, Word, check_distinct
+from swoosh.inputs import Count, Inputs, Text, Word, check_distinct
 from swoosh.regions.board import dependencies
 from swoosh.regions.board.fields import (
     Body,
@@ -32,7 +32,18 @@ from swoosh.regions.board.fields import (
     check_task_ids,
 )
 from swoosh.regions.board.tasks import replace_tasks
-from swoosh.state import PRIORITY_NORMAL, BoardTask, Goal, IssueDetails, PlanOrigin, Tasks
+from swoosh.state import (
+    ISSUE_CLOSED_REASON,
+    PRIORITY_NORMAL,
+    BoardTask,
+    Goal,
+    IssueDetails,
+    IssueVersion,
+    PlanOrigin,
+    Tasks,
+)
+
+TimeMs = Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)]
 
 
 class PlanOriginInput(Inputs, frozen=True):
@@ -59,6 +70,34 @@ class IssueDetailsInput(Inputs, frozen=True):
     """The names of the issue's labels, copied from the forge."""
     priority: Word | None = None
     """The issue's priority in the forge's own words, or null if it has none."""
+
+
+class IssueVersionInput(Inputs, frozen=True):
+    """Describes an issue as it was last ingested, so that the next request shows what has changed.
+
+    Nodes compute the hashes for ``POST /api/v1/tasks/ingest``, and no rule reads them.
+    """
+
+    key: OptionalWord = ""
+    """A hash of what tells the issue from others: its number, or else its address, or else its whole content."""
+    repository: OptionalWord = ""
+    """A hash of the name of the issue's repository, if the project has no repository. Otherwise it is empty."""
+    title: OptionalWord = ""
+    """A hash of the issue's title."""
+    text: OptionalWord = ""
+    """A hash of the issue's text."""
+    labels: OptionalWord = ""
+    """A hash of the issue's labels."""
+    priority: OptionalWord = ""
+    """A hash of the issue's priority."""
+    closed: bool = False
+    """Whether the issue is closed."""
+    updated_ms: TimeMs = 0
+    """The issue's ``updated_at``, in ms since 1970, or 0 if none was sent."""
+    received_ms: TimeMs = 0
+    """When this version reached the cluster, in ms since 1970. It orders versions with the same ``updated_at``."""
+    revision: Count = 0
+    """Counts the earlier versions."""
 
 
 class NewTaskInput(Inputs, frozen=True):
@@ -98,6 +137,9 @@ class NewTaskInput(Inputs, frozen=True):
     acceptance: Text | UnsetType = UNSET
     """A shell command of your choice that must fail before the work and pass after it; missing means none. Only an
     operator may send it, and not for a goal."""
+    ingested: IssueVersionInput | None = None
+    """The version of the task's issue, or null if the task is not ingested. If it is closed, the task is added as
+    ``DROPPED``."""
 
     def __post_init__(self) -> None:
         check_task_ids("id", self.id)
@@ -105,6 +147,8 @@ class NewTaskInput(Inputs, frozen=True):
         check_distinct("after", self.after)
         if self.auto_accept and not self.goal:
             raise ValueError("auto_accept: name it only together with goal")
+        if self.ingested and self.goal:
+            raise ValueError("ingested: leave it out for a goal, which follows no ingested issue")
         if self.acceptance and self.goal:
             raise ValueError("acceptance: leave it out for a goal, whose result is a plan")
 
@@ -263,8 +307,15 @@ def outside_plans_reviewed(c: Context[HasTasks[_HasAutoAccept]]) -> Verdict:
     return passed("no outsider's plan is accepted unseen")
 
 
+class _HasBrief(Protocol):
+    """Stands for any version of ``NewTasks`` that may name a brief."""
+
+    @property
+    def brief(self) -> str | UnsetType: ...
+
+
 @guard
-def named_brief_exists(c: Context[NewTasks]) -> Verdict:
+def named_brief_exists(c: Context[_HasBrief]) -> Verdict:
     """Reads the board; refuses tasks for a brief that it does not have."""
     if (name := c.inputs.brief) and not ((goal := c.regions.tasks.entries.get(name)) and goal.brief):
         return refused(f"there is no brief {name[:80]} on the board; leave out brief")
@@ -309,7 +360,7 @@ def _extend_accepted_plan(board: Tasks, name: str, new: Sequence[str]) -> Tasks:
 
 
 def _build_board_task(sent: NewTaskInput, now_ms: int) -> BoardTask:
-    return BoardTask(
+    task = BoardTask(
         title=sent.title,
         text=sent.text,
         after=sent.after,
@@ -323,7 +374,10 @@ def _build_board_task(sent: NewTaskInput, now_ms: int) -> BoardTask:
         goal=Goal(sent.auto_accept) if sent.goal else UNSET,
         issue=IssueDetails(now_ms, sent.issue.labels, sent.issue.priority) if sent.issue else UNSET,
         acceptance=sent.acceptance,
+        ingested=IssueVersion(**asdict(sent.ingested)) if sent.ingested else UNSET,
     )
+    is_closed = sent.ingested and sent.ingested.closed
+    return replace(task, state="DROPPED", note=ISSUE_CLOSED_REASON) if is_closed else task
 
 
 def convert_to_stored_priority(priority: int) -> int | UnsetType:

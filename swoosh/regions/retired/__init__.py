@@ -9,6 +9,7 @@ all retired rules.
 """
 
 from swoosh.regions.retired import (  # noqa: F401
+    board_adding_until_12,
     board_guards_until_5,
     board_until_4,
     board_until_5,

@@ -12,6 +12,9 @@ TASK_ORDER_SPACING = 1 << 20
 
 The distance leaves room to place other tasks between them.
 """
+ISSUE_CLOSED_REASON = "its issue was closed"
+"""A task is dropped with this note. Nothing else records that its issue was the cause, so never reword it."""
+ISSUE_REOPENED_REASON = "its issue was opened again"
 
 
 class PlanOrigin(StateValue, frozen=True):
@@ -74,3 +77,28 @@ class IssueDetails(StateValue, frozen=True):
     """The issue's labels as they were sent. The task's own ``Labels`` decide which agents may take it."""
     priority: str | None = None
     """The issue's priority as it was sent, or null. It is a word, unlike the task's own ``Priority``."""
+
+
+class IssueVersion(StateValue, frozen=True):
+    """Records a task's issue as it was last ingested. A removed task keeps only ``Key`` and ``Repository``."""
+
+    key: str = ""
+    """A hash of what tells the issue from others: its number, or else its address, or else its whole content."""
+    repository: str = ""
+    """A hash of the name of the issue's repository, if the project has no repository. Otherwise it is empty."""
+    title: str = ""
+    """A hash of the issue's title."""
+    text: str = ""
+    """A hash of the issue's text."""
+    labels: str = ""
+    """A hash of the issue's labels."""
+    priority: str = ""
+    """A hash of the issue's priority."""
+    closed: bool = False
+    """Whether the issue is closed."""
+    updated_ms: int = 0
+    """The issue's ``updated_at``, in ms since 1970, or 0 if none was sent."""
+    received_ms: int = 0
+    """When this version reached the cluster, in ms since 1970. It orders versions with the same ``updated_at``."""
+    revision: int = 0
+    """Counts the earlier versions."""

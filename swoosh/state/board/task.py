@@ -14,7 +14,7 @@ from swoosh.state.board.evidence import EvidenceRun, Finding
 from swoosh.state.board.following import TakenWork
 from swoosh.state.board.merge_queue import Check
 from swoosh.state.board.messages import AgentInputRequest, AnsweredQuestion, TaskMessage
-from swoosh.state.board.plans import PRIORITY_NORMAL, TASK_ORDER_SPACING, Goal, IssueDetails, PlanOrigin
+from swoosh.state.board.plans import PRIORITY_NORMAL, TASK_ORDER_SPACING, Goal, IssueDetails, IssueVersion, PlanOrigin
 from swoosh.state.board.pull_requests import HandledEvents, PullRequest, PullState, RemarkReply, ReturnedSubmission
 from swoosh.state.board.pushes import PushCause, Unpushed
 from swoosh.state.board.reviews import PastVerdict
@@ -162,6 +162,8 @@ class BoardTask(StateValue, frozen=True):
     """The events of its pull request and its issue that were acted on. Naming one in ``events`` again is refused."""
     issue: IssueDetails | msgspec.UnsetType = msgspec.UNSET
     """The details of the issue that the task comes from."""
+    ingested: IssueVersion | msgspec.UnsetType = msgspec.UNSET
+    """The task's issue as ``POST /api/v1/tasks/ingest`` has last received it."""
     free_retries: int | msgspec.UnsetType = msgspec.UNSET
     """Counts retries that were no failed attempts, such as after a conflict; missing means 0. At 30, the task becomes
     STUCK and the count starts again."""

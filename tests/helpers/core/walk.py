@@ -493,6 +493,7 @@ MOVES: dict[str, Callable[[At], Move]] = {
     "TASK_DELAYED": _on_board("TASK_DELAYED", "ACCEPTED", "TASK_JUDGED", "pam", reason="the target is checked out"),
     "TASK_MERGED": _on_board("TASK_MERGED", "ACCEPTED", "TASK_JUDGED", "pam", merged="2" * 40),
     "TASK_REOPENED": _on_board("TASK_REOPENED", "DONE", "TASK_DONE", "op", reason="again"),
+    "TASK_ISSUE_CHANGED": _on_board("TASK_ISSUE_CHANGED", "OPEN", "TASKS_ADDED", "op", text="more work", version={}),
     "TASK_DROPPED": _on_board("TASK_DROPPED", "OPEN", "TASKS_ADDED", "op", reason="not wanted"),
     "TASK_STOPPED": _on_board("TASK_STOPPED", "CLAIMED", "TASK_CLAIMED", "op", reason="not this way"),
     "TASK_MESSAGED": _on_board("TASK_MESSAGED", "OPEN", "TASKS_ADDED", "op", text="use TOML"),

@@ -133,7 +133,9 @@ class Issue:
         }
 
 
-def delivery(forge: str, said: Any, *, event: str = "", secret: str = "") -> tuple[bytes, dict[str, str]]:
+def delivery(
+    forge: str, said: Any, *, event: str = "", secret: str = "", delivery_id: str = ""
+) -> tuple[bytes, dict[str, str]]:
     """The body and the headers with which a forge sends a webhook."""
     body = json.dumps(said).encode()
     secret = secret or SECRETS[forge]
@@ -143,7 +145,8 @@ def delivery(forge: str, said: Any, *, event: str = "", secret: str = "") -> tup
         "github": {"X-GitHub-Event": event or "issues", "X-Hub-Signature-256": f"sha256={digits}"},
         "gitlab": {"X-Gitlab-Event": event or "Issue Hook", "X-Gitlab-Token": secret},
     }
-    return body, {"Content-Type": "application/json", **shown[forge]}
+    name = {"gitea": "X-Gitea-Delivery", "github": "X-GitHub-Delivery", "gitlab": "Idempotency-Key"}[forge]
+    return body, {"Content-Type": "application/json", **shown[forge], **({name: delivery_id} if delivery_id else {})}
 
 
 def signed(body: bytes, key: bytes, key_id: str = "msg_1", at: str = "1700000000") -> dict[str, str]:

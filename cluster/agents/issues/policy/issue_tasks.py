@@ -7,14 +7,21 @@ from enum import Enum, StrEnum, auto
 
 from cluster.agents.policy.issue_notes import IssueNoteTopic, build_note_event, read_latest_issue_note
 from swoosh.hashing import compute_hex_digest
-from swoosh.state import BoardTask, PullRequest, PullState, TaskRules, TaskState
+from swoosh.state import (
+    ISSUE_CLOSED_REASON,
+    ISSUE_REOPENED_REASON,
+    BoardTask,
+    PullRequest,
+    PullState,
+    TaskRules,
+    TaskState,
+)
 from swoosh.task_ids import derive_task_id
 
 BRIEF_ISSUE_LABEL = "chorus-entrypoint"
 """This label makes an issue a design brief, which gets a project with a council instead of a task."""
-CLOSED, REOPENED = "its issue was closed", "its issue was opened again"
-"""These are the reasons with which a task is dropped and opened again. A webhook's drop records nothing else, so
-``CLOSED`` is a stored value: never reword it."""
+CLOSED, REOPENED = ISSUE_CLOSED_REASON, ISSUE_REOPENED_REASON
+"""These are the reasons with which a task is dropped and opened again."""
 
 
 def derive_issue_task_id(number: int | str) -> str:

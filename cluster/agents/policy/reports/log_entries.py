@@ -25,6 +25,7 @@ _VERB_BY_TRANSITION = {
     "BRIEF_CRITERION_UNMET": "found a criterion unmet in",
     "BRIEF_STEERED": "found a criterion unmet in",  # other verdicts have verbs of their own
     "TASK_EDITED": "edited",
+    "TASK_ISSUE_CHANGED": "reported a change to the issue of",
     "TASKS_REVISED": "revised",
     "TASK_CLAIMED": "claimed",
     "TASK_RENEWED": "renewed its claim on",
