@@ -15,6 +15,10 @@ def _let_the_last_event_win() -> None:
     substitute(issue_order, "_is_newer", lambda _stored, _event, _sent: False)
 
 
+def _take_a_repeated_body_for_a_copy() -> None:
+    substitute(issue_order, "REPETITION_MS", -1)
+
+
 def _take_a_burst_for_a_slow_clock() -> None:
     substitute(stated_times, "BURST_MS", 0)
     substitute(stated_times, "TRUST_MS", 0)
@@ -32,6 +36,9 @@ MUTANTS = {
         _ignore_the_sockets_age,
         kind=f"{RequestKind.ROLE_CLAIM} applied too often",
         seed=2,
+    ),
+    "take-a-repeated-body-for-a-copy": Mutant(
+        "an event is known by its body alone", _take_a_repeated_body_for_a_copy, kind=BOARD_DIFFERS, seed=0
     ),
     "let-the-last-event-win": Mutant(
         "events count in the order of their arrival", _let_the_last_event_win, kind=BOARD_DIFFERS, seed=17

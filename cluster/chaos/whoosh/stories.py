@@ -21,7 +21,10 @@ from swoosh.hlc import format_timestamp
 PAUSE_SECONDS = (0.02, 0.2)
 WORK_SECONDS = (0.1, 1.5)
 EVENT_PAUSE_SECONDS = (0.55, 1.5)
-"""Two events may share a second. Three may not, since the first and the third could then have the same body."""
+SCRIPTED_SHARE = 0.5
+"""A script changes this share of the issues. It is so quick that the bodies of its events repeat."""
+PROMPT_SECONDS = 5.0
+"""An event that is acknowledged within this time has arrived early enough to count although its body repeats."""
 FAILURES_PER_TASK = 2
 """After one more, the task would wait for a person."""
 EVENTS_PER_ISSUE = 5
@@ -172,22 +175,43 @@ class WhooshStories:
         project = await self._create_project(name)
         failed = []
         for number in count(1):
-            issue = IssueState(True, "text 0")
-            action = "opened"
-            for change in range(1, EVENTS_PER_ISSUE + 1):
-                self.history.issues[f"{project}.issue-{number}"] = issue
-                event = self._build_gitea_event(project, number, action, issue, secret)
-                if not await self._deliver(event):
-                    failed.append(event)
-                    await self._caller.clock.sleep(1.0)  # nothing could order the next event within the same second
-                await self._caller.clock.sleep(self._chance.uniform(*EVENT_PAUSE_SECONDS))
-                action = self._chance.choice(("edited", "closed")) if issue.is_open else "reopened"
-                issue = IssueState(action != "closed", f"text {change}" if action == "edited" else issue.text)
+            failed += await self._change_issue(project, number, secret)
             if self._is_stopped:
                 break
         for event in failed:
             while not await self._deliver(event):
                 await self._caller.clock.sleep(RETRY_SECONDS)
+
+    async def _change_issue(self, project: str, number: int, secret: str) -> list[HttpCall]:
+        """Open an issue and change it a few times. Return the events that were not acknowledged."""
+        clock = self._caller.clock
+        is_scripted = self._chance.random() < SCRIPTED_SHARE
+        issue = IssueState(True, "text 0")
+        action = "opened"
+        failed = []
+        bodies = set[bytes]()
+        for change in count(1):
+            self.history.issues[f"{project}.issue-{number}"] = issue
+            event = self._build_gitea_event(project, number, action, issue, secret)
+            event = event._replace(headers={**event.headers, "X-Gitea-Delivery": f"{project}-{number}-{change}"})
+            sent_at = clock.monotonic()
+            is_acknowledged = await self._deliver(event)
+            is_prompt = is_acknowledged and clock.monotonic() - sent_at <= PROMPT_SECONDS
+            may_look_like_copy = event.body in bodies and (self._refusal_seconds > 0 or not is_prompt)
+            bodies.add(event.body)
+            if not is_acknowledged:
+                failed.append(event)
+            if not is_acknowledged or may_look_like_copy:
+                await clock.sleep(1.0)  # nothing could order the next event within the same second
+            is_last = change >= EVENTS_PER_ISSUE and not may_look_like_copy
+            if is_last or not is_scripted:
+                await clock.sleep(self._chance.uniform(*EVENT_PAUSE_SECONDS))
+            if is_last:
+                break
+            action = self._chance.choice(("edited", "closed")) if issue.is_open else "reopened"
+            new_text = f"text {int(issue.text == 'text 0') if is_scripted else change}"
+            issue = IssueState(action != "closed", new_text if action == "edited" else issue.text)
+        return failed
 
     def _build_gitea_event(self, project: str, number: int, action: str, issue: IssueState, secret: str) -> HttpCall:
         author = {"login": "ada"}
