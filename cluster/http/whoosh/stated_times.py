@@ -84,7 +84,8 @@ class SenderClocks:
 
     def correct_stated_time(self, sender: str, stated_ms: int, arrived_ms: int) -> int | None:
         """Return the log's time by which a request was sent, or None if its sender's clock says nothing about that."""
-        clock = self._clocks[sender] = self._clocks.pop(sender, None) or _SenderClock()
+        clock = self._clocks.pop(sender) if sender in self._clocks else _SenderClock()
+        self._clocks[sender] = clock
         if len(self._clocks) > SENDERS_MAX:
             del self._clocks[next(iter(self._clocks))]
         clock.note_request(stated_ms, arrived_ms)
@@ -120,8 +121,8 @@ def parse_hlc_header(text: str) -> HLC:
     """
     if found := _HLC_PATTERN.fullmatch(text):
         with suppress(ValueError, OverflowError):  # the strict parser says what it expects
-            time = datetime.fromisoformat(found["time"]).astimezone(UTC)
-            text = f"{time.isoformat(timespec='milliseconds')}#{found['counter']}"
+            moment = datetime.fromisoformat(found["time"]).astimezone(UTC)
+            text = f"{moment.isoformat(timespec='milliseconds')}#{found['counter']}"
     return HLC.parse(text)
 
 
