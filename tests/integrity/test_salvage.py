@@ -227,8 +227,8 @@ def test_snapshots_that_are_newer_than_the_saved_state_are_set_aside(node, home)
     shutil.rmtree(home / "store")
     shutil.rmtree(home / "history")
     newer = home / "snapshots" / str(SECOND_SNAPSHOT)
-    for table in newer.glob("*.sst"):
-        table.unlink()
+    for file in (*newer.glob("*.sst"), *newer.glob("*.log")):  # RocksDB may not have dropped a flushed log yet
+        file.unlink()
     before = read_contents(home)
     report = run_salvage(home)
     assert_saved(node, home, report, FIRST_SNAPSHOT)
