@@ -8,7 +8,7 @@ What WHOOSH has when the comparison starts, or resumes after a gap, is adopted a
 the comparison at any time, with the previous leader's results.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from itertools import islice
 from types import MappingProxyType
@@ -351,7 +351,7 @@ class ShadowComparison:
         self.record = self.record.with_differences_added(
             replace(each, at_ms=each.at_ms + wall_offset_ms) for each in found
         )
-        readings = [each.reading for each in (*self._due_projects.values(), *self._tasks.values()) if each.has_mismatch]
+        readings = [each.reading for each in (*self._due_projects.values(), *self._tasks.values()) if each.mismatch]
         if not any(each and each.ended_ms < self._now_ms - SILENT_MEMBER_MS for each in readings):
             return []
         return self.ledger.list_members_behind(self._now_ms - SILENT_MEMBER_MS)
@@ -371,10 +371,11 @@ class ShadowComparison:
             self._count_compared(subject.adopt_reading(self._patience_ms))
             return []
         final_ms = reading.ended_ms + self._patience_ms
-        is_final = self._now_ms >= final_ms and not self.ledger.list_members_behind(final_ms)
+        is_complete = self._now_ms >= final_ms and not self.ledger.list_members_behind(final_ms)
+        is_final = is_complete or (self._now_ms >= final_ms and _are_all_lasting(subject.mismatch))
         may_wait = not is_final and len(subject.events) <= WAITING_EVENTS_MAX
         lacks_copies = bool(self.ledger.list_members_behind(reading.ended_ms))
-        if may_wait and (subject.has_mismatch or (lacks_copies and self._now_ms < final_ms + SILENT_MEMBER_MS)):
+        if may_wait and (subject.mismatch or (lacks_copies and self._now_ms < final_ms + SILENT_MEMBER_MS)):
             return []
         await self._clock.sleep(0)
         apply = partial(self._apply_event, subject.project)
@@ -387,10 +388,13 @@ class ShadowComparison:
         if not explanation.differences and len(subject.events) <= EVENTS_KEPT_MAX:
             subject.discard_reading()
             return []
-        if explanation.differences and may_wait:
-            subject.has_mismatch = True
+        is_lasting = _are_all_lasting(explanation.differences)
+        is_final = is_complete or (is_final and is_lasting)
+        if explanation.differences and not is_final and len(subject.events) <= WAITING_EVENTS_MAX:
+            subject.mismatch = explanation.differences
             return []
-        is_real = is_final and explanation.is_certain and not self._may_lack_copies(subject.get_earliest_ms(), final_ms)
+        may_lack_copies = not is_lasting and self._may_lack_copies(subject.get_earliest_ms(), final_ms)
+        is_real = is_final and explanation.is_certain and not may_lack_copies
         self._count_compared(subject.adopt_reading(self._patience_ms))
         if explanation.differences and not is_real:
             self.record = self.record.with_skipped_counted()
@@ -415,6 +419,10 @@ _PROJECT_OF_ONE_TASK = legacy.build_project_regions({"id": "shadow"})
 def _build_task_regions(name: str, task: BoardTask | None) -> ProjectRegions:
     """Build the state of a project that has only the task with WHOOSH's id ``name``, if any."""
     return replace_board_tasks(_PROJECT_OF_ONE_TASK, MerkleMap({legacy.derive_task_name(name): task} if task else {}))
+
+
+def _are_all_lasting(differences: Sequence[FieldDifference]) -> bool:
+    return bool(differences) and all(each.is_lasting for each in differences)
 
 
 def _has_agreed_to_exist(project: Subject) -> bool:

@@ -47,6 +47,7 @@ from swoosh.state import (
     SettingsRegion,
 )
 
+_ADDING_TRANSITIONS = ("PROJECT_CREATED", "COUNCIL_ROLE_CLAIMED", "INGESTION_SOURCES_RESOLVED", "EXECUTION_SUBMITTED")
 _NODE = "shadow-node"
 _WINDOW = "shadow"
 _PLACEHOLDER_TASK_ID = "shadow-task"
@@ -125,6 +126,11 @@ class MirroredEvent(msgspec.Struct, frozen=True):
         Until WHOOSH lists a task for an issue, the task's name is derived from the issue's address.
         """
         return derive_task_name(self.task or self.issue_address)
+
+    @property
+    def only_adds(self) -> bool:
+        """Return whether the event adds what no request removes, so that applying it again changes nothing."""
+        return self.transition in _ADDING_TRANSITIONS
 
     @property
     def may_create_project(self) -> bool:

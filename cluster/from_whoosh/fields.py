@@ -100,6 +100,8 @@ COMPARED_FIELDS = {
 Other fields are not compared, because WHOOSH lacks them, or because each system chooses its own value for them.
 """
 
+_FIELDS_THAT_ONLY_GROW = ("Meta", "Council.Claims.Agent", "Tasks.Source", "Execution.Submissions.Artifacts")
+
 DifferenceKind = Literal["missing_here", "missing_there", "other_value"]
 
 
@@ -119,6 +121,11 @@ class FieldDifference(msgspec.Struct, frozen=True):
     there: str = ""
     cause: str = ""
     at_ms: int = 0
+
+    @property
+    def is_lasting(self) -> bool:
+        """Return whether WHOOSH lacks something that no request removes, so that no further request explains it."""
+        return self.kind == "missing_there" and self.field in _FIELDS_THAT_ONLY_GROW
 
 
 def collect_compared_values(regions: ProjectRegions) -> Hashable:

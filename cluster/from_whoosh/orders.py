@@ -32,6 +32,7 @@ class TimedEvent(NamedTuple):
     sent_ms: int
     answered_ms: int
     is_optional: bool = False
+    is_counted: bool = False
 
 
 class Explanation(NamedTuple):

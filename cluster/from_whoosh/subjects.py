@@ -13,6 +13,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from cluster.from_whoosh.event import MirroredEvent, replace_board_tasks
+from cluster.from_whoosh.fields import FieldDifference
 from cluster.from_whoosh.orders import CONCURRENT_WINDOW_MS, EventApplier, Explanation, OrderSearch, TimedEvent
 from cluster.runtime.clock import Clock
 from swoosh.state import ProjectRegions
@@ -36,7 +37,7 @@ class Subject:
     Attributes:
         regions: Holds SWOOSH's state as of the reading that began at ``agreed_ms``, or None until one is adopted.
         unsure_ms: That state may include a request that was sent before this uptime.
-        has_mismatch: The ``reading`` cannot be explained yet, and waits for further copies.
+        mismatch: Holds the differences with which the ``reading`` waits for further copies.
         judged_ms: The last reading that was judged began at this uptime.
         changed_ms: Its row in WHOOSH's list has last changed in the reading that began at this uptime.
     """
@@ -47,7 +48,7 @@ class Subject:
     unsure_ms: int
     events: list[TimedEvent] = field(default_factory=list)
     reading: Reading | None = None
-    has_mismatch: bool = False
+    mismatch: Sequence[FieldDifference] = ()
     judged_ms: int | None = None
     changed_ms: int | None = None
 
@@ -58,9 +59,9 @@ class Subject:
         return self.reading is None and not self.events and not has_changed
 
     def add_event(self, event: TimedEvent) -> list[MirroredEvent]:
-        """Add an event. Return it if it needs no further comparison."""
+        """Add an event. Return it if it counts as compared already."""
         self.events.append(event)
-        return self._make_earlier_events_optional()
+        return self._settle_earlier_events(are_judged=False)
 
     async def explain_reading(self, apply: EventApplier, patience_ms: int, clock: Clock) -> Explanation:
         """Search for an order of the events that explains the reading, in which a recent one may still be missing."""
@@ -92,14 +93,14 @@ class Subject:
         judged = set(map(id, before))
         self.events = [each for each in self.events if id(each) not in judged]
         self._agree(explanation.regions, reading.began_ms, patience_ms)
-        return [each.event for each in before]
+        return [each.event for each in before if not each.is_counted]
 
     def adopt_reading(self, patience_ms: int) -> list[MirroredEvent]:
-        """Take WHOOSH's state as SWOOSH's. Return the events that need no further comparison."""
+        """Take WHOOSH's state as SWOOSH's. Return the events that now count as compared."""
         reading = self.reading
         assert reading is not None
         self.unsure_ms = reading.ended_ms + CONCURRENT_WINDOW_MS
-        settled = self._make_earlier_events_optional()
+        settled = self._settle_earlier_events(are_judged=self.regions is not None)
         self._agree(reading.regions, self.unsure_ms, patience_ms)
         return settled
 
@@ -108,7 +109,7 @@ class Subject:
         assert self.reading is not None
         self.judged_ms = self.reading.began_ms
         self.reading = None
-        self.has_mismatch = False
+        self.mismatch = ()
 
     def _agree(self, regions: ProjectRegions, unsure_ms: int, patience_ms: int) -> None:
         assert self.reading is not None
@@ -119,12 +120,17 @@ class Subject:
         self.events = [each for each in self.events if not each.is_optional or each.answered_ms > expired_ms]
         self.discard_reading()
 
-    def _make_earlier_events_optional(self) -> list[MirroredEvent]:
+    def _settle_earlier_events(self, *, are_judged: bool) -> list[MirroredEvent]:
+        """Make the events optional that the state may include, and return those that have not been counted.
+
+        An event that only adds can be applied again, so it is still compared unless it has been judged.
+        """
         settled = []
         for number, each in enumerate(self.events):
             if not each.is_optional and each.sent_ms < self.unsure_ms:
-                self.events[number] = each._replace(is_optional=True)
-                settled.append(each.event)
+                is_required = each.event.only_adds and not each.event.was_refused and not are_judged
+                self.events[number] = each._replace(is_optional=not is_required, is_counted=True)
+                settled += [] if each.is_counted else [each.event]
         return settled
 
     async def _search(

@@ -125,6 +125,16 @@ async def test_a_real_difference_waits_for_a_silent_node_and_is_then_found(clust
     assert await cluster.run() == (1, 0)
 
 
+async def test_a_new_leader_finds_a_lost_claim_of_a_role_while_the_old_one_stays_dead(cluster):
+    cluster.other.is_silent = True
+    cluster.pair.whoosh.behaviour = WhooshFaultSettings(("lost",))
+    cluster.one.post("/api/v1/councils/atlas/claims", ADA | {"role_name": "lead"})
+    cluster.pair.begin_anew()
+    cluster.pair.comparison.ledger.members = ["n1", "n2"]
+    assert await cluster.run(30) == (1, 0)
+    assert cluster.pair.record.summary["council"].compared == 2
+
+
 async def test_a_copy_that_a_dead_node_has_lost_is_skipped_and_later_differences_are_found(cluster):
     clean_since_ms = cluster.pair.record.summary["execution"].clean_since_ms
     cluster.one.post(CLAIM, ADA)
