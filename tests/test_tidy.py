@@ -292,6 +292,7 @@ PLACES = (
             "cluster/storage/sync_marker.py",
             "cluster/events/file.py",
             "cluster/node/installation.py",
+            "cluster/http/whoosh/webhooks.py",  # parsing a very long issue would stop the node for seconds
             *("cluster/telemetry/logs.py", "cluster/runtime/system.py", "cluster/storage/purge.py", CHAOS),
             *("cluster/storage/archive.py", "cluster/integrity/empty_disk.py"),
         ),

@@ -35,12 +35,12 @@ MUTANTS = {
         "a request is as old as the moment when it is read",
         _ignore_the_sockets_age,
         kind=f"{RequestKind.ROLE_CLAIM} applied too often",
-        seed=2,
+        seed=10,
     ),
     "take-a-repeated-body-for-a-copy": Mutant(
         "an event is known by its body alone", _take_a_repeated_body_for_a_copy, kind=BOARD_DIFFERS, seed=0
     ),
     "let-the-last-event-win": Mutant(
-        "events count in the order of their arrival", _let_the_last_event_win, kind=BOARD_DIFFERS, seed=17
+        "events count in the order of their arrival", _let_the_last_event_win, kind=BOARD_DIFFERS, seed=0
     ),
 }
