@@ -381,7 +381,7 @@ paths:
       parameters:
         - {name: limit, in: query, schema: {type: integer, maximum: 1000, default: 50}}
         - {name: offset, in: query, schema: {type: integer, default: 0}}
-        - {name: task, in: query, description: "Only the task with this id", schema: {type: string}}
+        - {name: task, in: query, description: "Only the task with this id, with the whole of a long result or verdict", schema: {type: string}}
         - {$ref: "#/components/parameters/project"}
         - {$ref: "#/components/parameters/consistency"}
         - {$ref: "#/components/parameters/maxStaleness"}

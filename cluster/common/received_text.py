@@ -5,6 +5,7 @@ Only the characters that are named here are removed. So one that is newer than P
 
 import re
 import unicodedata
+from itertools import filterfalse
 
 _COMBINING_MARKS_MAX = 30
 _CONTROLS = "\x00-\x08\x0b-\x1f\x7f-\x9f"
@@ -40,7 +41,8 @@ def sanitize_text(value: str) -> str:
 
 def find_invisible_characters(text: str) -> str:
     """Return the distinct format characters of a text, such as zero-width spaces and joiners."""
-    return "" if text.isascii() else "".join(sorted(each for each in set(text) if unicodedata.category(each) == "Cf"))
+    unprintable = () if text.isascii() else set(filterfalse(str.isprintable, text))
+    return "".join(sorted(each for each in unprintable if unicodedata.category(each) == "Cf"))
 
 
 def _limit_combining_marks(text: str) -> str:
@@ -49,5 +51,6 @@ def _limit_combining_marks(text: str) -> str:
     Unicode normalisation sorts these marks. The limit is needed because the time for that grows with the square of
     their number.
     """
-    marks = "".join(sorted(each for each in set(text) if unicodedata.combining(unicodedata.normalize("NFD", each)[0])))
+    others = set(filterfalse(str.isalpha, text))
+    marks = "".join(sorted(each for each in others if unicodedata.combining(unicodedata.normalize("NFD", each)[0])))
     return re.sub(f"([{marks}]{{{_COMBINING_MARKS_MAX}}})[{marks}]+", r"\1", text) if marks else text

@@ -79,7 +79,9 @@ async def get_council_tasks(request: web.Request) -> web.Response:
     offset = parse_int_parameter(request, "offset", 0)
     project = await read_requested_project_with_board(request)
     as_of = build_read_origin_fields(request)
-    building = build_council_task_page(project, node.machine.registry, request.query.get("task"), offset, limit)
+    building = build_council_task_page(
+        project, node.machine.registry, node.store, request.query.get("task"), offset, limit
+    )
     return responses.build_ok_response(await run_with_event_loop_pauses(building, node.clock.sleep) | as_of)
 
 

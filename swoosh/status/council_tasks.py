@@ -3,17 +3,17 @@
 `GET /council/tasks` serves these rows to the page and the commands. No rule reads them.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import StrEnum
 
 import msgspec
 
-from swoosh import canonical
+from swoosh import canonical, reports
 from swoosh.catalog import SharedRegistry
 from swoosh.council_review import CouncilReview
 from swoosh.hashing import compute_hex_digest, hash_collection_entries
 from swoosh.principal import WHOOSH_CALLER_PREFIX
-from swoosh.state import ProjectRegions, Task
+from swoosh.state import ProjectRegions, ReportReference, Task
 
 _RESULT_ID_DIGITS = 16
 
@@ -81,7 +81,15 @@ class CouncilTaskPage(msgspec.Struct, frozen=True):
 class CouncilTaskLister:
     """Lists the tasks of one project's council."""
 
-    def __init__(self, project_id: str, regions: ProjectRegions, registry: SharedRegistry) -> None:
+    def __init__(
+        self,
+        project_id: str,
+        regions: ProjectRegions,
+        registry: SharedRegistry,
+        read_report: Callable[[int], bytes | None] = lambda seq: None,
+    ) -> None:
+        """With ``read_report``, which takes a report's sequence number, the rows have the whole of long texts."""
+        self._read_report = read_report
         self._regions = regions
         self._registry = registry
         self._review = CouncilReview(project_id, regions, registry)
@@ -120,7 +128,7 @@ class CouncilTaskLister:
 
     def _build_task_row(self, name: str, task: Task, cycle: int, stage: CouncilTaskStage) -> CouncilTaskRow:
         verdicts = (
-            ReviewerVerdict(self._get_display_name(by), each.verdict, each.reason)
+            ReviewerVerdict(self._get_display_name(by), each.verdict, self._read_whole(each.reason, each.report))
             for by, each in sorted(task.verdicts.items())
         )
         result, evidence = (task.result or "", task.evidence) if task.state == "DONE" else ("", "")
@@ -131,7 +139,7 @@ class CouncilTaskLister:
             cycle=cycle,
             stage=stage,
             agent=self._get_display_name(task.owner),
-            result=result,
+            result=result and self._read_whole(result, task.result_report),
             evidence=evidence,
             verdicts=tuple(verdicts),
             rejections=task.rejections,
@@ -139,6 +147,10 @@ class CouncilTaskLister:
             part_hash=hash_collection_entries({name: task}),
             can_be_judged=cycle == self._regions.cycle and self._regions.execution.phase == "REVIEW",
         )
+
+    def _read_whole(self, text: str, reference: ReportReference | msgspec.UnsetType) -> str:
+        data = self._read_report(reference.seq) if reference else None
+        return text if data is None else reports.decode_report(data).text or text
 
     def _get_display_name(self, principal: str) -> str:
         identity = self._registry.cluster.identities.entries.get(principal)

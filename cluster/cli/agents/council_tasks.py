@@ -125,7 +125,8 @@ def review_council_tasks(
     waiting = [each for each in tasks if each.stage is CouncilTaskStage.IN_REVIEW]
     verdicts = []
     with suppress(click.exceptions.Exit):
-        for number, task in enumerate(waiting, 1):
+        for number, listed in enumerate(waiting, 1):
+            task = find_council_task(connection, project, listed.id) or listed  # a list has only parts of long texts
             click.echo(f"\n({number} of {len(waiting)}) {format_council_task(task)}")
             # A task that missed the plan's deadline has no result.
             choices = [PromptChoice.APPROVE] if task.evidence else []

@@ -84,7 +84,9 @@ class StoredReads:
         if task is None and not int(limit):
             raise NodesNeeded
         found = self._load_board_project(project)
-        page = run_without_pauses(board.build_council_task_page(found, self._registry, task, int(offset), int(limit)))
+        page = run_without_pauses(
+            board.build_council_task_page(found, self._registry, self._store, task, int(offset), int(limit))
+        )
         return msgspec.json.encode(page | self._origin)
 
     def _get_next_steps(self, project: str) -> bytes:

@@ -18,6 +18,7 @@ from swoosh import canonical
 from swoosh.catalog import INPUTS
 from swoosh.chart import Transition
 from swoosh.proposal import CLUSTER
+from swoosh.reports import REPORT_INPUT, StepReport
 from swoosh.schema import describe_type_shape
 
 
@@ -50,6 +51,9 @@ def build_transition_details(transition: Transition) -> dict[str, Any]:
     kind = INPUTS[transition.inputs]
     required = {field.encode_name for field in msgspec.structs.fields(kind) if field.required}
     schema = _read_api_schemas()[f"{transition.name.title().replace('_', '')}Inputs"]
+    shapes = describe_type_shape(kind, with_added_fields=True)
+    if transition.takes_report:
+        shapes[REPORT_INPUT] = describe_type_shape(StepReport, with_added_fields=True)
     return {
         "name": transition.name,
         "why": transition.why,
@@ -63,7 +67,7 @@ def build_transition_details(transition: Transition) -> dict[str, Any]:
         "example": schema["examples"][0],
         "inputs": {
             name: {"type": text, "required": name in required, "description": schema["properties"][name]["description"]}
-            for name, text in describe_type_shape(kind, with_added_fields=True).items()
+            for name, text in shapes.items()
         },
     }
 

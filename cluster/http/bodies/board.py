@@ -1,6 +1,7 @@
 """Encodes a board's changes and excerpts, and pages of a council's tasks."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from heapq import nsmallest
 from itertools import islice
 
@@ -8,6 +9,7 @@ import msgspec
 
 from cluster.common.slices import TASKS_PER_SLICE, Sliced
 from cluster.node.boards import BoardVersionCache, get_board_version
+from cluster.storage.store import Store
 from swoosh import state
 from swoosh.board_council import BoardCouncil
 from swoosh.catalog import SharedRegistry
@@ -128,14 +130,18 @@ def _encode_board_chunks(
 
 
 def build_council_task_page(
-    project: state.Project, registry: SharedRegistry, task: str | None, offset: int, limit: int
+    project: state.Project, registry: SharedRegistry, store: Store, task: str | None, offset: int, limit: int
 ) -> Sliced[dict[str, object]]:
-    """Build the fields of `GET /council/tasks`: one page of a council's tasks, or only ``task``."""
+    """Build the fields of `GET /council/tasks`: one page of a council's tasks, or only ``task``.
+
+    A page has the beginnings of long texts, and a single task has the whole of them.
+    """
     regions = state.as_project(project.regions)
-    tasks = CouncilTaskLister(project.id, regions, registry)
     if task is not None:
+        tasks = CouncilTaskLister(project.id, regions, registry, partial(store.read_report, project.id))
         names = [task]
     else:
+        tasks = CouncilTaskLister(project.id, regions, registry)
         keys = []
         for position, key in enumerate(tasks.iter_sort_keys(), 1):
             if position % TASKS_PER_SLICE == 0:

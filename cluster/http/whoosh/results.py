@@ -91,8 +91,9 @@ def parse_task_result(
         details={field: _convert_to_text(value, scanner) for field, value in fields.items()},
     )
     evidence = scanner.redact_text(choose_result_reference({"result": report.text, **addresses}))
-    implied = list_implied_artifacts(evidence, report.text) if is_completed else []
-    is_plain = not needs_report and not report.details and list(report.artifacts) == implied
+    is_plain = not needs_report and not report.details and len(report.text) <= limits.TEXT_CHARS_MAX
+    if is_plain:
+        is_plain = list(report.artifacts) == (list_implied_artifacts(evidence, report.text) if is_completed else [])
     text, kept = _split_for_state(name or listed_in, report, scanner, is_plain=is_plain)
     return ReportedContent(text, evidence, (*warnings, *redactor.warnings), kept)
 
@@ -168,7 +169,9 @@ def _split_for_state(
     if is_short:
         return report.text, report
     name = _hash_report(report)[: len(HASH_PREFIX) + _EXCERPT_HASH_DIGITS]
-    notice = f"[This is only the beginning. The task's report {name} has all {len(report.text):,} characters.]"
+    notice = (
+        f"[This is only the beginning of report {name}. GET /api/v1/tasks/ID has all {len(report.text):,} characters.]"
+    )
     return scanner.redact_text(f"{report.text[:EXCERPT_CHARS]} …\n\n{notice}"), report
 
 

@@ -11,6 +11,7 @@ from cluster.agents.actions.council import CouncilVerdict, RecordCouncilVerdicts
 from cluster.cli.agents import council_tasks, review
 from cluster.cli.agents import open as open_command
 from swoosh.client import Board, Client, Key
+from swoosh.hashing import digest
 from tests.cli.conftest import Operator, key_file
 from tests.helpers.node.council_node import CouncilNode, requests_never_wait  # noqa: F401
 from tests.helpers.node.terminal import listening, typed
@@ -103,3 +104,17 @@ async def test_open_serves_a_page_that_signs_with_the_operators_key(operator, mo
     monkeypatch.setattr(open_command, "catch_stop_signals", lambda: asyncio.ensure_future(asyncio.sleep(0)))
     done = await signed(operator, "open", "--print")
     assert re.fullmatch(r"http://127\.0\.0\.1:\d+/#token=\w{48}&to=atlas\n", done.stdout), done.output
+
+
+async def test_a_reviewer_sees_the_whole_of_a_long_result(operator):
+    node, whole = operator.node, "Use PEG. " * 1_000 + "The end."
+    done = {
+        "artifacts": [digest("test", "notes")],
+        "evidence": "ucxl://notes",
+        "result": "Use",
+        "report": {"text": whole},
+    }
+    node.step("EXECUTION_SUBMISSION_RECEIVED", done, agent="ada")
+    [name] = (each for each in node.regions.execution.tasks if each.startswith("submission"))
+    assert f"Result: {whole}" in (await operator.run("task", "show", name, "--project", "atlas")).stdout
+    assert f"Result: {whole}" in (await signed(operator, "review", input="s\n" * 4)).stdout
