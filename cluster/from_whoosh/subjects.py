@@ -73,21 +73,23 @@ class Subject:
     async def agree_if_explained(
         self, apply: EventApplier, patience_ms: int, clock: Clock
     ) -> list[MirroredEvent] | None:
-        """Agree on the reading if the requests before it explain it, and no later one may have come before them.
+        """Agree on the reading if the requests before it explain it, and no other request overlaps with them or it.
 
+        A reading that may lack a request could fit a wrong order, and later requests would then meet a wrong state.
         Return these requests, or None if the subject stays as it is.
         """
         reading = self.reading
         assert reading is not None
         required = [each for each in self.events if not each.is_optional]
-        before = [each for each in required if each.answered_ms <= reading.ended_ms]
-        later = [each for each in required if each.answered_ms > reading.ended_ms]
+        due_ms = reading.began_ms - patience_ms
+        before = [each for each in required if each.answered_ms <= due_ms]
+        later = [each for each in required if each.answered_ms > due_ms]
         last_ms = max((each.answered_ms + CONCURRENT_WINDOW_MS for each in before), default=0)
         if any(each.sent_ms <= max(last_ms, reading.ended_ms) for each in later):
             return None
         optional = [each for each in self.events if each.is_optional]
         possible = [each for each in optional if each.sent_ms <= reading.ended_ms + CONCURRENT_WINDOW_MS]
-        explanation = await self._search([*before, *possible], reading.ended_ms, apply, clock)
+        explanation = await self._search([*before, *possible], due_ms, apply, clock)
         if explanation.differences:
             return None
         judged = set(map(id, before))

@@ -114,6 +114,19 @@ async def test_a_batch_that_arrives_during_a_round_is_not_overlooked(cluster, mo
     assert await cluster.run() == (0, 0)
 
 
+async def test_a_request_during_a_slow_reading_is_not_taken_for_an_earlier_one(cluster):
+    cluster.one.post(CLAIM, ADA, seconds=0)
+    cluster.one.send_batch()
+
+    async def read_and_release(path):
+        if path.startswith("/api/v1/projects"):  # the tasks have been read
+            cluster.other.post(COMPLETE, RELEASE)
+        return await cluster.pair.read(path)
+
+    await cluster.pair.comparison.run_comparison_round(read_and_release, cluster.pair.now_ms)
+    assert await cluster.run() == (0, 0)
+
+
 async def test_a_real_difference_waits_for_a_silent_node_and_is_then_found(cluster):
     cluster.other.is_silent = True
     cluster.pair.whoosh.behaviour = WhooshFaultSettings(("changed",))

@@ -20,7 +20,7 @@ class Setting(msgspec.Struct, frozen=True):
     has_shim: bool = False
     """The callers' writes go through the SDK's shim."""
     slow_share: float = 0.0
-    """WHOOSH needs seconds for this share of the writes."""
+    """WHOOSH needs seconds for this share of the writes. If there are any, its list of tasks is slow too."""
     broken_share: float = 0.0
     """For this share of the writes, the connection to WHOOSH breaks, before or after the change."""
     has_tcp_info: bool = True

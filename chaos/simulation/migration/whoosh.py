@@ -25,6 +25,7 @@ from swoosh.client.transport import HttpReply, ResponseLost
 WHOOSH = "legacy"
 WHOOSH_URL = "http://whoosh.example"
 SLOW_SECONDS = (1.0, 14.0)
+SLOW_LIST_SECONDS = (0.0, 1.5)
 
 
 class SystemsWithWhoosh(LastingLicenses):
@@ -82,6 +83,8 @@ class WhooshConnections:
 
     async def send(self, call: OutboundCall, patience: float) -> Reply:
         answer = await self.open_proxied_response(call.method, call.url, call.headers.items(), b"", patience)
+        if self._setting.slow_share and "/api/v1/tasks?" in call.url:
+            await self._process.clock.sleep(self._context.rng.draw_between(*SLOW_LIST_SECONDS, "list", self._count))
         return Reply(answer.status, answer.headers, await answer.read())
 
     async def open_proxied_response(
