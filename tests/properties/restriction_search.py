@@ -17,7 +17,7 @@ from msgspec.structs import asdict, replace
 
 from chaos.workload.solo import the_chart
 from swoosh import guards, principal
-from swoosh.catalog import INPUTS, SharedRegistry
+from swoosh.catalog import SharedRegistry, find_inputs_type
 from swoosh.chart import Chart
 from swoosh.hashing import compute_raw_sha256
 from swoosh.hlc import HLC, compute_next_hlc
@@ -45,7 +45,7 @@ class Move(NamedTuple):
 def move(transition, role="operator", /, **inputs):
     """Return the transition's example with only its required inputs, and these."""
     row = the_chart().project.find_transition(transition) or the_chart().cluster.find_transition(transition)
-    return Move(transition, role, _keep_required(row, _get_example(row)) | inputs)
+    return Move(transition, role, _keep_required(find_inputs_type(the_chart(), row), _get_example(row)) | inputs)
 
 
 # --- the table --------------------------------------------------------------------------------------------------------
@@ -169,25 +169,26 @@ def _get_example(row):
     return example | {"task": TASK} if "task" in example and isinstance(example["task"], str) else example
 
 
-def _keep_required(row, inputs):
-    return {each.name: inputs[each.name] for each in msgspec.structs.fields(INPUTS[row.inputs]) if each.required}
+def _keep_required(kind, inputs):
+    return {each.name: inputs[each.name] for each in msgspec.structs.fields(kind) if each.required}
 
 
-def _vary(row, inputs):
+def _vary(kind, inputs):
     """Yield the inputs whole, without any optional one, without each optional one, and with each flag set each way."""
-    required = _keep_required(row, inputs)
+    required = _keep_required(kind, inputs)
     yield from (inputs, required)
     for name in inputs:
         yield {other: value for other, value in inputs.items() if other != name} | required
-    for field in msgspec.structs.fields(INPUTS[row.inputs]):
+    for field in msgspec.structs.fields(kind):
         if field.type is bool:
             yield from (required | {field.name: value} for value in (True, False))
 
 
-def _list_moves(row, further):
+def _list_moves(chart, row, further):
     """List the transition's moves, in each role that the guard `authorised` lets sign it."""
+    kind = find_inputs_type(chart, row)
     samples = (_get_example(row), *(each.inputs for each in further if each.transition == row.name))
-    variants = {repr(sorted(each.items())): each for sample in samples for each in _vary(row, sample)}
+    variants = {repr(sorted(each.items())): each for sample in samples for each in _vary(kind, sample)}
     roles = [
         by for by in _list_roles() if not guards.explain_missing_permission(row, (by.split()[0],), on_behalf=False)
     ]
@@ -223,7 +224,7 @@ def _outline(value):
 
 def search(start, case, prevented, length):
     """Yield each sequence of up to ``length`` moves whose last move lifts the restriction, or is a prevented one."""
-    moves = [(row, _list_moves(row, case.further)) for row in start.chart.iter_transitions()]
+    moves = [(row, _list_moves(start.chart, row, case.further)) for row in start.chart.iter_transitions()]
     queue = [(start, ())]
     known = {_outline(case.subject(start))}
     for world, path in queue:  # the list grows while it is walked
