@@ -22,7 +22,7 @@ from chaos.live.tools import require
 from cluster.chaos.checker.recording import HistoryJournal
 from cluster.chaos.local_faults import LOCAL_FAULTS
 from cluster.chaos.migration.live import MIGRATION_FAULTS, StageFaults, start_migration_site
-from cluster.chaos.migration.story import MigrationOutcome, WhooshSize
+from cluster.chaos.migration.story import MigrationOutcome
 from cluster.chaos.own_projects import ChaosExperiment
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget, Plan, build_default_plan
 from cluster.chaos.programs import ExpectationFailed
@@ -38,8 +38,8 @@ PRESENCE_MS = 5_000
 SLOW_LICENSE_SECONDS = 10.0
 PATIENCE_SECONDS = 420.0
 _SIMULATED = (
-    "Simulated: all callers, among them WHOOSH's agents and their forge, and WHOOSH, KACHING, BUBBLE, the MCP server and the "
-    "provisioner. The nodes, their disks and HAProxy were real."
+    "Simulated: all callers, among them WHOOSH's agents and their forge, and WHOOSH, KACHING, BUBBLE, the MCP server "
+    "and the provisioner. The nodes, their disks and HAProxy were real."
 )
 
 
@@ -116,7 +116,7 @@ async def _migrate_behind_haproxy(faults: StageFaults, seed: int, directory: Pat
         with closing(Haproxy.of_nodes(directory, site.cluster.endpoints)) as haproxy:
             haproxy.start()
             site.via = haproxy.url
-            return await site.migrate(WhooshSize())
+            return await site.migrate()
 
 
 async def _run_chaos_behind_haproxy(plan: Plan, seed: int, directory: Path) -> RunObservations:

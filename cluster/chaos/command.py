@@ -15,6 +15,7 @@ from contextlib import closing, redirect_stdout
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -31,7 +32,7 @@ from cluster.chaos.leftovers import (
 )
 from cluster.chaos.local_faults import LOCAL_FAULTS
 from cluster.chaos.migration.live import start_migration_site
-from cluster.chaos.migration.story import MigrationOutcome, WhooshSize
+from cluster.chaos.migration.story import MigrationOutcome
 from cluster.chaos.migration.summary import format_migration_summary
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.own_projects import ChaosExperiment
@@ -282,8 +283,9 @@ async def _migrate_until_interrupted(seed: int) -> MigrationOutcome:
     stopped = _watch_for_interruption()
     print_message("Starting a simulated WHOOSH, and a throwaway cluster of 3 nodes in front of it.")
     async with start_migration_site(seed) as site:
-        migrating = asyncio.create_task(site.migrate(WhooshSize()))
-        await asyncio.wait([migrating, stopped], return_when=asyncio.FIRST_COMPLETED)
+        migrating = asyncio.create_task(site.migrate())
+        endings: list[asyncio.Future[Any]] = [migrating, stopped]
+        await asyncio.wait(endings, return_when=asyncio.FIRST_COMPLETED)
         if not migrating.done():
             await cancel_and_wait([migrating])
             raise RunAborted("the migration was interrupted, so it proves nothing")

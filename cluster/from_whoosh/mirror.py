@@ -317,7 +317,7 @@ class RequestMirror:
             )
         try:
             body = await read_limited_body(
-                request, limits.BODY_BYTES_MAX, self._node.clock, request.app[LIMITS_APP_KEY].body
+                request, limits.WHOOSH_BODY_BYTES_MAX, self._node.clock, request.app[LIMITS_APP_KEY].body
             )
         except Malformed:
             self._lost += 1

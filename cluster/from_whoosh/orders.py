@@ -1,8 +1,8 @@
 """Searches for an order of requests in which SWOOSH's rules lead to the state that WHOOSH shows.
 
 This is a check of linearizability for one task or project. A request precedes another only if it was answered well
-before that one was sent. The order of their times usually fits, so it is tried first. An order in which SWOOSH decides a
-request otherwise than WHOOSH is known to have done cannot be WHOOSH's order.
+before that one was sent. The order of their times usually fits, so it is tried first. An order in which SWOOSH
+decides a request otherwise than WHOOSH is known to have done cannot be WHOOSH's order.
 """
 
 from collections.abc import Callable, Hashable, Sequence

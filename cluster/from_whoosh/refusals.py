@@ -36,8 +36,9 @@ def predict_refusal(request: web.Request, route: str, body: bytes) -> str | None
             tasks.parse_status_parameter(request)
         if request.method == "POST":
             check_media_type(request, responses.JSON_MEDIA_TYPE)
-        if route != WEBHOOK_ROUTE and len(body) > limits.BODY_BYTES_MAX:
-            raise Malformed(f"the body has more than {limits.BODY_BYTES_MAX} bytes")
+        largest = limits.WHOOSH_BODY_BYTES_MAX if node.chart.keeps_reports else limits.BODY_BYTES_MAX
+        if route != WEBHOOK_ROUTE and len(body) > largest:
+            raise Malformed(f"the body has more than {largest} bytes")
         if route == "POST /api/v1/tasks/ingest":
             _check_ingested_issue(lenient.parse_json_object(body))
         copy = MirroredRequest(node.signer.now_ms, request.method, request.rel_url.raw_path_qs, body)

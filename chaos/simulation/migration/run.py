@@ -12,7 +12,7 @@ from chaos.simulation.migration.site import SimulatedSite
 from chaos.simulation.migration.whoosh import MigratingHost, SystemsWithWhoosh
 from chaos.simulation.plan import Plan
 from chaos.simulation.run import RECOVERY_SECONDS, Result, Simulation
-from cluster.chaos.migration.story import MigrationOutcome, MigrationStory, WhooshSize
+from cluster.chaos.migration.story import MigrationOutcome, MigrationStory
 
 STORY_SECONDS_MAX = 600.0
 WRITES, DUPLICATES, COMPARED, SKIPPED, FOUND = EXPECTED = (
@@ -40,7 +40,7 @@ class MigrationSimulation(Simulation):
 
     def _run_plan_steps(self, plan: Plan) -> None:
         site = SimulatedSite(self._context, self._clients, self._systems, self._perform_step)
-        story = MigrationStory(site, plan.seed, WhooshSize(), lambda text: self._log.add_event("--", text))
+        story = MigrationStory(site, plan.seed, lambda text: self._log.add_event("--", text))
         telling = self._loop.create_task(story.run())
         try:
             self._run_until(telling.done, STORY_SECONDS_MAX, "the migration never ended")

@@ -3,8 +3,9 @@
 from asyncio import shield
 from collections.abc import AsyncIterator, Callable, Iterable
 from dataclasses import replace
-from typing import cast
+from typing import Any, cast
 
+import msgspec
 from msgspec.structs import replace as replace_struct
 
 from chaos.simulation.context import Context
@@ -13,6 +14,7 @@ from chaos.simulation.http_callers import LATENCY, PeerHttp
 from chaos.simulation.migration.plan import read_setting
 from chaos.simulation.node import NodeProcess
 from chaos.simulation.whoosh.run import LastingLicenses, WhooshHost
+from cluster.chaos.migration.story import SMALL_WHOOSH, fill_whoosh
 from cluster.config import NodeConfig
 from cluster.from_whoosh.plugin import Plugin
 from cluster.from_whoosh.simulated import SimulatedWhoosh, WhooshFaultSettings, build_whoosh_app
@@ -37,6 +39,11 @@ class SystemsWithWhoosh(LastingLicenses):
         app = build_whoosh_app(whoosh, self._clock)
         app.cleanup_ctx.clear()  # it would offer roles over real sockets
         _, self._protocol_factories[WHOOSH] = await start_app(app)
+        await fill_whoosh(self._post_to_whoosh, SMALL_WHOOSH)
+
+    async def _post_to_whoosh(self, path: str, body: object) -> Any:
+        answer = await self.send_request(WHOOSH, encode_request("POST", path, {}, msgspec.json.encode(body)))
+        return msgspec.json.decode(parse_response(answer).body)
 
 
 class MigratingHost(WhooshHost):

@@ -7,6 +7,7 @@ import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from dataclasses import replace
+from functools import partial
 from http import HTTPStatus
 from random import Random
 from typing import Any
@@ -17,8 +18,8 @@ from cluster.chaos.faults import RunAborted
 from cluster.chaos.leftovers import get_leftovers_folder
 from cluster.chaos.live_cluster import LiveCluster
 from cluster.chaos.local_faults import LocalFaultInjector
-from cluster.chaos.migration.site import Freeze, Stage, build_call
-from cluster.chaos.migration.story import MigrationOutcome, MigrationStory, WhooshSize
+from cluster.chaos.migration.site import Freeze, Stage, build_call, call_whoosh
+from cluster.chaos.migration.story import SMALL_WHOOSH, MigrationOutcome, MigrationStory, WhooshSize, fill_whoosh
 from cluster.chaos.plan import FaultKind, FaultStep, FaultTarget
 from cluster.chaos.programs import LOOPBACK, BackgroundProgram, ExpectationFailed, find_free_port, swoosh
 from cluster.chaos.proxies import LinkProxies
@@ -74,10 +75,10 @@ class LiveMigrationSite:
         self._http = HttpTransport()
         self._term: int | None = None
 
-    async def migrate(self, size: WhooshSize) -> MigrationOutcome:
+    async def migrate(self) -> MigrationOutcome:
         """Take the site through a whole migration, and print its progress."""
         await self._count_elections()
-        outcome = await MigrationStory(self, self.injector.seed, size, self.injector.teller.print_progress).run()
+        outcome = await MigrationStory(self, self.injector.seed, self.injector.teller.print_progress).run()
         await self._count_elections()
         return replace(outcome, elections_without_fault=self._elections_without_fault)
 
@@ -161,7 +162,9 @@ class LiveMigrationSite:
 
 
 @asynccontextmanager
-async def start_migration_site(seed: int, faults: StageFaults = MIGRATION_FAULTS) -> AsyncIterator[LiveMigrationSite]:
+async def start_migration_site(
+    seed: int, faults: StageFaults = MIGRATION_FAULTS, size: WhooshSize = SMALL_WHOOSH
+) -> AsyncIterator[LiveMigrationSite]:
     """Start a simulated WHOOSH and three nodes in front of it. Remove their processes and files afterwards.
 
     Raises:
@@ -187,8 +190,9 @@ async def start_migration_site(seed: int, faults: StageFaults = MIGRATION_FAULTS
         stack.push_async_callback(network.close)
         await network.open()
         stack.callback(cluster.close)
-        cluster.start()
         site = LiveMigrationSite(LocalFaultInjector(cluster, network, seed), url, token, faults)
         stack.push_async_callback(site.close)
+        await fill_whoosh(partial(call_whoosh, site, "POST"), size)
+        cluster.start()
         await cluster.wait_until_ready()
         yield site

@@ -47,6 +47,9 @@ class WhooshSize(NamedTuple):
     tasks: int = 12
 
 
+SMALL_WHOOSH = WhooshSize()
+
+
 @dataclass
 class MigrationOutcome:
     """Holds what a migration under faults has shown."""
@@ -66,12 +69,28 @@ class _RolloutStuckError(Exception):
     """Signals that a step of the operator fails again and again."""
 
 
-class MigrationStory:
-    """Performs one migration. ``tell`` gets a line for each stage."""
+async def fill_whoosh(post: Callable[[str, object], Awaitable[Any]], size: WhooshSize) -> None:
+    """Give WHOOSH its old data. Half of the tasks are in one project, and a tenth are completed.
 
-    def __init__(self, site: MigrationSite, seed: int, size: WhooshSize, tell: Callable[[str], None]) -> None:
+    No node may run yet, since the comparison would rightly report changes of which it has seen no request.
+    """
+    names = [f"old-{number}" for number in range(size.projects)]
+    for name in (BUSY_PROJECT, *names):
+        await post("/api/v1/projects", build_project_body(name))
+    for number in range(1, FIRST_BUSY_TASKS + 1):
+        await post(INGEST_PATH, build_issue_body(BUSY_PROJECT, number))
+    for number in range(1, size.tasks + 1):
+        name = names[number // 2 % len(names) if number % 2 else 0]
+        task = (await post(INGEST_PATH, build_issue_body(name, number)))["task_id"]
+        for step in ("claim", "complete") if number % 10 == 0 else ():
+            await post(f"/api/v1/tasks/{task}/{step}", {"agent_id": "veteran", "result": "Done."})
+
+
+class MigrationStory:
+    """Performs one migration, after `fill_whoosh`. ``tell`` gets a line for each stage."""
+
+    def __init__(self, site: MigrationSite, seed: int, tell: Callable[[str], None]) -> None:
         self._site = site
-        self._size = size
         self._tell = tell
         self._callers = MigrationCallers(site, Random(seed), FIRST_BUSY_TASKS + 1)
         self._outcome = MigrationOutcome()
@@ -79,7 +98,6 @@ class MigrationStory:
     async def run(self) -> MigrationOutcome:
         """Migrate, and return what has happened."""
         outcome = self._outcome
-        await self._fill_whoosh()
         try:
             await self._migrate()
             await self._check_systems()
@@ -95,20 +113,6 @@ class MigrationStory:
         outcome.writes_at_whoosh = len(arrivals)
         outcome.duplicates = sum(each.is_duplicate for each in self._callers.writes)
         return outcome
-
-    async def _fill_whoosh(self) -> None:
-        """Give WHOOSH its old data. Half of the tasks are in one project, and a tenth are completed."""
-        post = partial(call_whoosh, self._site, "POST")
-        names = [f"old-{number}" for number in range(self._size.projects)]
-        for name in (BUSY_PROJECT, *names):
-            await post("/api/v1/projects", build_project_body(name))
-        for number in range(1, FIRST_BUSY_TASKS + 1):
-            await post(INGEST_PATH, build_issue_body(BUSY_PROJECT, number))
-        for number in range(1, self._size.tasks + 1):
-            name = names[number // 2 % len(names) if number % 2 else 0]
-            task = (await post(INGEST_PATH, build_issue_body(name, number)))["task_id"]
-            for step in ("claim", "complete") if number % 10 == 0 else ():
-                await post(f"/api/v1/tasks/{task}/{step}", {"agent_id": "veteran", "result": "Done."})
 
     async def _migrate(self) -> None:
         await self._switch("legacy")
@@ -154,6 +158,7 @@ class MigrationStory:
     async def _copy_data(self, *, to_whoosh: bool) -> None:
         """Import or hand back until that succeeds. A step may be refused because a caller was quicker."""
         self._tell("Handing back" if to_whoosh else "Importing")
+        problem = None
         for _ in range(COPY_ATTEMPTS_MAX):
             if (problem := await self._site.copy_data(to_whoosh=to_whoosh)) is None:
                 return
@@ -178,6 +183,7 @@ class MigrationStory:
     async def _plant_differences(self) -> None:
         """Plant each difference in a project of its own. Start again after an election, which takes WHOOSH as it is."""
         self._tell("Planting differences")
+        missed: list[str] = []
         for attempt in range(PLANTING_ATTEMPTS_MAX):
             term = await self._read_term()
             names = [f"planted-{attempt}-{fault}-{request}" for fault, request in PLANTED_DIFFERENCES]
@@ -186,7 +192,7 @@ class MigrationStory:
             missed = await self._wait_for_differences(names)
             if not missed or term == await self._read_term():
                 break
-        self._outcome.found_differences = len(names) - len(missed)
+        self._outcome.found_differences = len(PLANTED_DIFFERENCES) - len(missed)
         self._outcome.violations += [MigrationViolation(checker.MISSED_DIFFERENCE, each) for each in missed]
         report = await self._site.read_cluster("/shadow/report")
         self._outcome.violations += checker.check_no_differences(report, ["planted-"])

@@ -19,10 +19,10 @@ pytestmark = [pytest.mark.extended, pytest.mark.timeout(3_600)]
 
 @pytest.mark.parametrize("name", [pytest.param(name, marks=needs(name)) for name in LOAD_BALANCERS])
 async def test_nothing_is_doubled_the_rollout_goes_on_and_no_election_lacks_a_fault(name, tmp_path):
-    async with start_migration_site(seed=0) as site:
+    async with start_migration_site(seed=0, size=WhooshSize(projects=2_000, tasks=10_000)) as site:
         with closing(LOAD_BALANCERS[name](tmp_path, site.cluster.endpoints)) as balancer:
             await asyncio.to_thread(balancer.start)
             site.via = balancer.url
-            outcome = await site.migrate(WhooshSize(projects=2_000, tasks=10_000))
+            outcome = await site.migrate()
     print(f"\n{name}:", *format_migration_summary(outcome), sep="\n")
     assert (outcome.violations, outcome.elections_without_fault) == ([], 0)
