@@ -4587,6 +4587,7 @@ components:
         "title": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The new title, as free text. After the action, the task must be `OPEN`, `STUCK` or `DROPPED`. It then counts as written by a stranger."}
         "text": {"type": "string", "maxLength": 65536, "description": "The whole new instructions, as free text, on the same terms as `title`."}
         "issue": {"$ref": "#/components/schemas/IssueDetailsInput", "description": "The issue's current labels and priority. They may change in any state of the task."}
+        "source": {"type": "string", "maxLength": 512, "description": "The issue's address, for a task that has none yet. A task that has one keeps it."}
       additionalProperties: false
       examples: [{"task": "parser", "text": "Read points and lines.", "version": {"key": "9f86d081884c7d65", "revision": 1}}]
 

@@ -44,6 +44,14 @@ def edit_on_board(node, name, title, text):
 # --- identity ---------------------------------------------------------------------------------------------------------
 
 
+async def test_an_address_that_comes_with_a_later_request_is_kept(node, ask):
+    address = f"{REPOSITORY}/issues/12"
+    await send(ask, number=12, title="A map")
+    replies = [await send(ask, number=12, title="A map", html_url=address) for _ in range(2)]
+    assert [(reply.status, reply.body["duplicate"]) for reply in replies] == [(200, False), (200, True)]
+    assert {name: task.source for name, task in board(node).items()} == {"issue-12": address}
+
+
 async def test_a_request_without_number_and_address_is_a_duplicate_only_by_its_whole_content(node, ask):
     requests = [
         *({"title": title} for title in TITLES),

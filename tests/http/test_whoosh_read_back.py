@@ -229,7 +229,8 @@ ingestions = bodies(
     {
         "project_id": st.just("atlas"),
         "issue": bodies(
-            {"number": st.just(12), "title": texts, "html_url": st.just("https://git.example/atlas/issues/12")},
+            {"number": st.just(12), "title": texts},
+            html_url=st.just("https://git.example/atlas/issues/12"),
             body=texts,
             labels=lists_of(issue_texts),
             priority=texts,

@@ -162,9 +162,12 @@ class _IngestedIssue:
         )
         asked = {"task": name}
         earlier = [_FIRST_GENERATION, ("issue", known.revision)]
-        if version == known and is_certain:
+        brings_address = bool(issue.address and not task.source)
+        if version == known and is_certain and not brings_address:
             return AlreadyDoneDecision(says, earlier, asked)
         changes = self._collect_changes(task, known, version)
+        if brings_address:
+            changes["source"] = issue.address
         if not is_certain:
             warning = f"task {name} keeps its title and text, which a person may have edited; later changes apply"
             says |= adapter.build_warnings_field([*self._content.warnings, warning])

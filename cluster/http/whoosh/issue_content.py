@@ -14,6 +14,9 @@ from swoosh import limits
 from swoosh.errors import Malformed
 from swoosh.state import BoardTask
 
+_SCANNED_CHARS = 2 * limits.BRIEF_CHARS_MAX
+"""This goes beyond the cut of a long text, which would otherwise hide a secret by splitting it."""
+
 
 class TaskContent(NamedTuple):
     """Holds what a task keeps of its issue. ``warnings`` tell the caller where that differs from the issue."""
@@ -42,10 +45,13 @@ def prepare_task_content(node: Node, issue: ReceivedIssue, *, can_refuse: bool) 
     scanner = node.secret_check.scanner
     if node.chart.version == "12":  # nodes of 0.14.0 may still serve
         return _prepare_as_last_release(scanner, issue)
+    warnings = []
     if can_refuse:
         check_nothing_is_lost(issue)
+    elif issue.number and (redacted := _redact_secrets(scanner, issue)) != issue:  # or its id would quote the title
+        warnings.append("title or body: a secret is redacted; change it")
+        issue = redacted
     title, text, is_cut = _fit_title_and_text(issue)
-    warnings = []
     if title != issue.title:
         warnings.append(f"title: it has more than {limits.TEXT_CHARS_MAX} characters, so the text begins with it")
     if is_cut:
@@ -67,6 +73,15 @@ def check_nothing_is_lost(issue: ReceivedIssue) -> None:
             f"body: it is too long for a task, which keeps at most {limits.BRIEF_CHARS_MAX} characters; "
             "shorten it, or also send the issue's html_url, so that the task can link to the rest"
         )
+
+
+def _redact_secrets(scanner: Scanner, issue: ReceivedIssue) -> ReceivedIssue:
+    """Redact the secrets in as much of the issue as its task can keep. A forge would not send a refused event again."""
+
+    def redact(text: str) -> str:
+        return scanner.redact_text(text[:_SCANNED_CHARS]) + text[_SCANNED_CHARS:]
+
+    return issue._replace(title=redact(issue.title), text=redact(issue.text))
 
 
 def _fit_title_and_text(issue: ReceivedIssue) -> tuple[str, str, bool]:

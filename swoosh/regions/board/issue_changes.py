@@ -15,7 +15,7 @@ from swoosh.catalog import Context, Verdict, effect, guard, inputs, passed, refu
 from swoosh.inputs import Inputs, Text, check_member
 from swoosh.regions.board import attempts, stopping, usage
 from swoosh.regions.board.adding import IssueDetailsInput, IssueVersionInput
-from swoosh.regions.board.fields import Body
+from swoosh.regions.board.fields import Body, Source
 from swoosh.regions.board.retries import reopen_for_next_attempt
 from swoosh.regions.board.tasks import get_proposal_task, refuse_unknown_task, store_proposal_task
 from swoosh.state import ISSUE_CLOSED_REASON, ISSUE_REOPENED_REASON, BoardTask, IssueDetails, IssueVersion
@@ -46,6 +46,8 @@ class IssueChange(Inputs, frozen=True):
     """The whole new instructions, as free text, on the same terms as ``title``."""
     issue: IssueDetailsInput | UnsetType = UNSET
     """The issue's current labels and priority. They may change in any state of the task."""
+    source: Source = ""
+    """The issue's address, for a task that has none yet. A task that has one keeps it."""
 
     def __post_init__(self) -> None:
         check_member("action", self.action, IssueAction)
@@ -92,6 +94,8 @@ def apply_issue_change(c: Context[IssueChange]) -> Mapping[str, Any]:
         task = replace(task, title=sent.title, outside=True)
     if sent.text is not UNSET:
         task = replace(task, text=sent.text, outside=True)
+    if sent.source and not task.source:
+        task = replace(task, source=sent.source)
     if sent.issue is not UNSET:
         added_ms = task.issue.added_ms if task.issue else c.now_ms
         task = replace(task, issue=IssueDetails(added_ms, sent.issue.labels, sent.issue.priority))
