@@ -15,6 +15,7 @@ RELEASE = SentWrite("ada", "2", "POST release", 4_000, 4_010, is_duplicate=False
 
 
 @pytest.mark.system
+@pytest.mark.timeout(600)
 def test_a_migration_under_faults_does_no_harm_and_finds_only_the_planted_differences():
     result = run_plan(migration_plan.generate_plan(0))
     assert result.violation is None, "\n".join([*result.events, f"seed 0: {result.violation}"])
