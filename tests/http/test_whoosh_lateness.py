@@ -277,6 +277,7 @@ def test_copies_of_one_request_do_not_show_a_slow_clock():
 )
 def test_a_callers_hlc_may_have_any_precision_and_offset(time, ms):
     assert str(parse_hlc_header(f"2027-01-09T{time}#7")) == f"2027-01-09T12:00:00.{ms:03}+00:00#7"
+    assert str(parse_hlc_header(f"2027-01-09T{time}")) == f"2027-01-09T12:00:00.{ms:03}+00:00#0"
 
 
 @pytest.mark.parametrize(

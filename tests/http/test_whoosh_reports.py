@@ -168,6 +168,13 @@ async def test_a_teams_submission_reads_back_at_every_stage(node, ask):
     assert (await read(ask, f"atlas.{finished}"))["result"] == LONG
 
 
+async def test_a_teams_submission_that_reports_a_failure_is_refused(node, ask):
+    node.work()
+    assert (await submit(ask, status="failed", artifacts=["ucxl://half"])).status == 400
+    assert await read_submissions(ask) == []
+    assert (await submit(ask, status="submitted", artifacts=["ucxl://whole"])).status == 200
+
+
 async def test_a_report_is_served_by_its_record_after_another_has_replaced_it(node, ask):
     await report(ask, ON_BOARD, error=LONG)
     seq = node.regions.tasks.entries["issue-1"].reason_report.seq

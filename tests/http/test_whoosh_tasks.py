@@ -161,6 +161,11 @@ async def test_a_reported_error_never_passes_silently(ask, claimed):
         {"status": "Timed-Out", "message": "boom"},
         {"status": "splendid", "success": False, "message": "boom"},
         {"success": 0, "message": "boom"},
+        {"Status": "failed", "Error": "boom"},
+        {"state": "failed", "reason": "boom"},
+        {"ok": False, "message": "boom"},
+        {"exit_code": 1, "output": "boom"},
+        {"errors": "boom"},
     ],
 )
 async def test_an_error_or_a_word_for_failure_fails_the_attempt(node, ask, claimed, report):
@@ -169,7 +174,16 @@ async def test_an_error_or_a_word_for_failure_fails_the_attempt(node, ask, claim
     assert regions(node, "atlas").tasks.entries["issue-1"].failures == 1
 
 
-@pytest.mark.parametrize("report", [{}, {"status": ""}, {"status": None, "error": ""}, {"success": True, "error": "a"}])
+@pytest.mark.parametrize(
+    "report",
+    [
+        {},
+        {"status": ""},
+        {"status": None, "error": ""},
+        {"success": True, "error": "a"},
+        {"state": "Bavaria", "ok": True, "errors": [], "exit_code": 0},
+    ],
+)
 async def test_a_result_needs_no_status(ask, claimed, report):
     assert (await step(ask, "complete", result="42 maps", **report)).body["status"] == "completed"
 

@@ -28,34 +28,52 @@ _OUTCOME_BY_STATUS = {
     ),
 }
 _FURTHER_FAILURE_STATUSES = ("fail", "errored", "aborted", "crashed", "killed", "timed_out", "timedout", "unsuccessful")
+_FURTHER_STATUS_FIELDS = ("state", "outcome")
+_SUCCESS_FIELDS = ("success", "ok")
+_ERROR_FIELDS = ("error", "errors")
 
 
 def parse_task_outcome(said: Mapping[str, Any], meanings: Mapping[str, str]) -> ReportedTaskOutcome:
-    """Return how the work has ended, according to the request body ``said``.
+    """Return how the work has ended, as ``find_task_outcome`` does. Raise ``Malformed`` if the status is unknown."""
+    if outcome := find_task_outcome(said, meanings):
+        return outcome
+    fields = _lower_field_names(said)
+    shown = json.dumps(_read_status(fields) or fields["status"], ensure_ascii=False)[:60]
+    raise Malformed(
+        f"status: expected completed, failed or released, got {shown}; nothing has changed, so report again when the "
+        "work has ended, or add the word to whoosh.result_statuses"
+    )
+
+
+def find_task_outcome(said: Mapping[str, Any], meanings: Mapping[str, str]) -> ReportedTaskOutcome | None:
+    """Return how the work has ended according to the request body ``said``, or None if its status is unknown.
 
     ``meanings`` maps further statuses to `completed`, `failed` or `released`. Without a status, the work is completed
-    unless the body has an ``error``. Work for which ``success`` is false is never completed.
-
-    Raises:
-        Malformed: the status is unknown.
+    unless the body has a sign of failure. Work for which ``success`` is false is never completed.
     """
-    status = _read_status(said)
+    fields = _lower_field_names(said)
+    has_status = fields.get("status") not in (None, "")
+    status_fields = ("status",) if has_status else _FURTHER_STATUS_FIELDS
+    status = lenient.get_first_text_field(fields, *status_fields).lower()
     stated = _OUTCOME_BY_STATUS.get(meanings.get(status, status))
     if stated is ReportedTaskOutcome.RELEASED:
         return stated
-    if lenient.is_field_false(said, "success") or said.get("success") == 0:
+    if any(lenient.is_field_false(fields, name) or fields.get(name) == 0 for name in _SUCCESS_FIELDS):
         return ReportedTaskOutcome.FAILED
     if stated:
         return stated
     if re.sub("[ -]", "_", status) in _FURTHER_FAILURE_STATUSES:
         return ReportedTaskOutcome.FAILED
-    if said.get("status") not in (None, ""):
-        shown = json.dumps(status or said["status"], ensure_ascii=False)[:60]
-        raise Malformed(
-            f"status: expected completed, failed or released, got {shown}; whoosh.result_statuses can add others"
-        )
-    has_failed = said.get("error") and said.get("success") is not True
+    if has_status:
+        return None
+    has_error = any(map(fields.get, _ERROR_FIELDS)) or fields.get("exit_code") not in (None, 0, "0", "")
+    has_failed = has_error and fields.get("success") is not True
     return ReportedTaskOutcome.FAILED if has_failed else ReportedTaskOutcome.COMPLETED
+
+
+def _lower_field_names(said: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields under names in lower case. Go sends `Status` for a field without a tag, and accepts both."""
+    return {name.lower(): value for name, value in said.items()} | dict(said)
 
 
 def guess_task_outcome(said: Mapping[str, Any]) -> tuple[ReportedTaskOutcome, list[str]]:

@@ -24,6 +24,7 @@ from swoosh.state import ReportReference
 
 RESULT_FIELDS = ("result", "summary", "output")
 REASON_FIELDS = ("error", "reason", "message")
+_FURTHER_REASON_FIELDS = ("errors", "exit_code")
 ARTIFACT_FIELDS = ("artifacts", "ucxl_address", "evidence")
 REVIEW_FIELDS = ("reason", "comment")
 EXCERPT_CHARS = 2_000
@@ -77,13 +78,15 @@ def parse_task_result(
     """
     is_completed = how is ReportedTaskOutcome.COMPLETED
     warnings: tuple[str, ...] = ()
+    said = _lower_known_field_names(said, artifact_fields)
+    reason_fields = REASON_FIELDS if is_completed else REASON_FIELDS + _FURTHER_REASON_FIELDS
     if is_completed and (unknown := _select_unknown_fields(said, artifact_fields)):
         warnings = (UNKNOWN_FIELDS_WARNING,)
         said = {"result": unknown, "error": said.get("error")}
     redactor = TextRedactor(scanner)
-    fields = _protect_fields(said, (*RESULT_FIELDS, *REASON_FIELDS, *artifact_fields), redactor)
+    fields = _protect_fields(said, (*RESULT_FIELDS, *reason_fields, *artifact_fields), redactor)
     addresses = {name: fields[name] for name in ARTIFACT_FIELDS if name in fields}
-    name = _choose_text_field(fields, RESULT_FIELDS if is_completed else (*REASON_FIELDS, *RESULT_FIELDS))
+    name = _choose_text_field(fields, RESULT_FIELDS if is_completed else (*REASON_FIELDS, *RESULT_FIELDS, "errors"))
     listed_in = next((each for each in artifact_fields if each in fields), "")
     report = StepReport(
         text=_convert_to_text(fields.pop(name, ""), scanner),
@@ -109,6 +112,12 @@ def parse_review_reason(said: Mapping[str, Any], scanner: Scanner) -> ReportedCo
     )
     text, kept = _split_for_state(name, report, scanner, is_plain=not report.details)
     return ReportedContent(text, warnings=redactor.warnings, report=kept)
+
+
+def _lower_known_field_names(said: Mapping[str, Any], artifact_fields: tuple[str, ...]) -> dict[str, Any]:
+    """Return the fields, with `Result` as `result` and so on. Go sends such names for fields without a tag."""
+    known = {*RESULT_FIELDS, *REASON_FIELDS, *_FURTHER_REASON_FIELDS, *artifact_fields, *_ENVELOPE_FIELDS} - set(said)
+    return {name.lower() if name.lower() in known else name: value for name, value in said.items()}
 
 
 def _protect_fields(said: Mapping[str, Any], names: Sequence[str], redactor: TextRedactor) -> dict[str, Any]:
@@ -162,7 +171,7 @@ def _split_for_state(
         return report.text, None
     if (size := len(reports.encode(report))) > limits.REPORT_BYTES_MAX:
         raise Malformed(
-            f"{field or 'result'}: all texts and artifacts together have {size} bytes of UTF-8; at most "
+            f"{field or 'result'}: all texts and artifacts together have {size} bytes as JSON; at most "
             f"{limits.REPORT_BYTES_MAX} can be kept, so send a shorter text, with an address for the rest",
             Code.TOO_LARGE,
         )
@@ -170,7 +179,8 @@ def _split_for_state(
         return report.text, report
     name = _hash_report(report)[: len(HASH_PREFIX) + _EXCERPT_HASH_DIGITS]
     notice = (
-        f"[This is only the beginning of report {name}. GET /api/v1/tasks/ID has all {len(report.text):,} characters.]"
+        f"[This is only the beginning of report {name}, which has {len(report.text):,} characters. "
+        "GET /api/v1/tasks/{id} has a task's newest report, and GET /reports/{seq} that of any step.]"
     )
     return scanner.redact_text(f"{report.text[:EXCERPT_CHARS]} …\n\n{notice}"), report
 

@@ -35,7 +35,7 @@ WALL_TIME_MS_MIN = 10**12
 _REQUEST_START_PATTERN = re.compile(r"(?:t=)?([0-9]{10}|[0-9]{13}|[0-9]{16})(?:\.([0-9]{1,9}))?")
 _MILLISECOND_DIGITS = 13
 _HLC_PATTERN = re.compile(
-    r"(?P<time>[0-9-]{10}T[0-9:]{8}(?:\.(?P<fraction>[0-9]{1,9}))?(?:Z|[+-][0-9:]{5}))#(?P<counter>.*)"
+    r"(?P<time>[0-9-]{10}T[0-9:]{8}(?:\.(?P<fraction>[0-9]{1,9}))?(?:Z|[+-][0-9:]{5}))(?:#(?P<counter>.+))?"
 )
 
 
@@ -115,14 +115,17 @@ def record_stated_time(request: web.Request, caller: str, hlc: str) -> None:
 
 
 def parse_hlc_header(text: str) -> HLC:
-    """Parse a caller's `hlc`, whose time may have any form of RFC 3339. Raise ``Malformed`` if it is invalid.
+    """Parse a caller's `hlc`, whose time may have any form of RFC 3339, and needs no counter.
 
     No signature covers this header, so unlike the `hlc` of a proposal it needs no canonical form.
+
+    Raises:
+        Malformed: it is invalid.
     """
     if found := _HLC_PATTERN.fullmatch(text):
         with suppress(ValueError, OverflowError):  # the strict parser says what it expects
             moment = datetime.fromisoformat(found["time"]).astimezone(UTC)
-            text = f"{moment.isoformat(timespec='milliseconds')}#{found['counter']}"
+            text = f"{moment.isoformat(timespec='milliseconds')}#{found['counter'] or 0}"
     return HLC.parse(text)
 
 

@@ -23,7 +23,7 @@ from cluster.http.whoosh.adapter import (
     TransitionIntent,
     WhooshRequest,
 )
-from cluster.http.whoosh.outcomes import ReportedTaskOutcome
+from cluster.http.whoosh.outcomes import ReportedTaskOutcome, find_task_outcome
 from cluster.http.whoosh.results import ReportedContent
 from cluster.node.node import Node
 from cluster.security.permissions import Permission
@@ -130,6 +130,10 @@ def _parse_submitted_result(node: Node, said: Mapping[str, Any], hashes: list[st
     if not node.chart.keeps_reports:  # nodes of 0.14.0 may still serve
         _check_artifact_count(hashes, limits.EVIDENCE_MAX)
         return results_until_12.parse_task_result(said, ReportedTaskOutcome.COMPLETED, scanner)
+    if find_task_outcome(said, node.config.whoosh.result_meanings) is ReportedTaskOutcome.FAILED:
+        raise Malformed(
+            "this submission says that the work has failed; report that to POST /api/v1/tasks/{id}/complete"
+        )
     return results.parse_task_result(
         said, ReportedTaskOutcome.COMPLETED, scanner, needs_report=True, artifact_fields=_ARTIFACT_FIELDS
     )
