@@ -3,6 +3,7 @@
 The comparison and the import read WHOOSH's responses only through this module.
 """
 
+import json
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import cache
@@ -284,6 +285,7 @@ class WhooshListedTask(NamedTuple):
     """Holds one task as WHOOSH's route `GET /api/v1/tasks` lists it.
 
     ``name`` is the task's id without the project's id, and ``address`` is the URL of the task's issue.
+    ``further_result_json`` is an object with the result's artifacts and further texts, or empty if it has neither.
     """
 
     id: str
@@ -300,6 +302,7 @@ class WhooshListedTask(NamedTuple):
     result: str = ""
     names_project: bool = False
     was_reopened: bool = False
+    further_result_json: str = ""
 
     @property
     def state(self) -> str:
@@ -332,6 +335,9 @@ def parse_task_row(row: Mapping[str, Any], project: str = "") -> WhooshListedTas
     title = lenient.get_first_text_field(row, "title", "task_title", "description") or "task"
     text = lenient.get_first_text_field(row, "description", "task_description", "body")
     result = row.get("result")
+    further = lenient.get_object_field(row, "details")
+    if artifacts := row.get("artifacts"):
+        further = {**further, "artifacts": artifacts}
     return WhooshListedTask(
         id=get_unmodified_id_field(row, *TASK_ID_FIELDS),
         name=get_unmodified_id_field(row, *TASK_ID_FIELDS).removeprefix(f"{project}."),
@@ -349,6 +355,7 @@ def parse_task_row(row: Mapping[str, Any], project: str = "") -> WhooshListedTas
         else lenient.get_first_text_field(row, "result"),
         names_project=bool(get_unmodified_id_field(row, "project_id", "council_id")),
         was_reopened=bool(row.get("reason")),
+        further_result_json=json.dumps(further) if further else "",
     )
 
 

@@ -371,9 +371,19 @@ def _plan_claim_and_result_steps(
         claim = _build_post_request(f"{path}/claim", {"agent_id": agent})
         yield MigrationStep(project, what, f"a claim of {agent}", claim, follows=task)
     if task.state == "DONE":
-        is_artifact = task.evidence not in ("", task.result, legacy.hash_result_text(task.result))
-        result = {"agent_id": agent, "result": task.result, "artifacts": [task.evidence] if is_artifact else []}
-        yield MigrationStep(project, what, "a completed task", _build_post_request(f"{path}/complete", result))
+        completion = _build_post_request(f"{path}/complete", _build_completion_body(task, agent))
+        yield MigrationStep(project, what, "a completed task", completion)
+
+
+def _build_completion_body(task: WhooshListedTask, agent: str) -> dict[str, Any]:
+    is_artifact = task.evidence not in ("", task.result, legacy.hash_result_text(task.result))
+    return {
+        "artifacts": [task.evidence] if is_artifact else [],
+        **json.loads(task.further_result_json or "{}"),
+        "agent_id": agent,
+        "status": "completed",
+        "result": task.result,
+    }
 
 
 def _build_project_body(name: str, held: MigrationProjectData) -> dict[str, Any]:

@@ -14,7 +14,9 @@ from cluster.from_whoosh.copies import MirroredRequest, translate_request_to_eve
 from cluster.http import access, responses
 from cluster.http.authorisation import decide_access
 from cluster.http.request import NODE_APP_KEY, check_media_type
-from cluster.http.whoosh import issue_content, issues, tasks
+from cluster.http.whoosh import agents, councils, issue_content, issues, results, tasks, teams
+from cluster.http.whoosh.outcomes import parse_task_outcome
+from cluster.node.node import Node
 from swoosh import limits
 from swoosh.errors import Malformed
 
@@ -39,14 +41,33 @@ def predict_refusal(request: web.Request, route: str, body: bytes) -> str | None
         largest = limits.WHOOSH_BODY_BYTES_MAX if node.chart.keeps_reports else limits.BODY_BYTES_MAX
         if route != WEBHOOK_ROUTE and len(body) > largest:
             raise Malformed(f"the body has more than {largest} bytes")
-        if route == "POST /api/v1/tasks/ingest":
-            _check_ingested_issue(lenient.parse_json_object(body))
+        if request.method == "POST" and route != WEBHOOK_ROUTE:
+            _check_body_can_be_kept(node, route, lenient.parse_json_object(body, allows_repeats=False))
         copy = MirroredRequest(node.signer.now_ms, request.method, request.rel_url.raw_path_qs, body)
         if copy.may_change_projects and not route.endswith("/review"):
             translate_request_to_event(copy, node.config.whoosh)
     except Malformed as error:
         return f"{error.reason}; {_REQUEST_ADVICE}"
     return None
+
+
+def _check_body_can_be_kept(node: Node, route: str, fields: Mapping[str, Any]) -> None:
+    """Raise ``Malformed`` if the route would refuse these fields because it cannot keep them whole."""
+    scanner = node.secret_check.scanner
+    match route.removeprefix("POST /api/v1/"):
+        case "tasks/ingest":
+            _check_ingested_issue(fields)
+        case "tasks/{id}/complete":
+            outcome = parse_task_outcome(fields, node.config.whoosh.result_meanings)
+            results.parse_task_result(fields, outcome, scanner)
+        case "tasks/{id}/review":
+            results.parse_review_reason(fields, scanner)
+        case "teams/{id}/submissions":
+            teams.parse_submitted_result(node, fields, teams.parse_artifact_hashes(fields))
+        case "projects" | "opportunities/council":
+            councils.parse_council_with_descriptions(node, "", fields)
+        case "agents/register":
+            agents.check_registration_types(fields)
 
 
 def _check_ingested_issue(fields: Mapping[str, Any]) -> None:

@@ -66,6 +66,15 @@ async def test_a_release_that_whoosh_has_missed_is_handed_back(systems, steps, w
     assert len(announced) == 1 + len(steps), "so the comparison expects these changes"
 
 
+async def test_a_result_that_whoosh_has_missed_is_handed_back_whole(systems):
+    said = {"agent_id": "ada", "result": "Done." * 2_000, "artifacts": ["ucxl://a", {"size": 0.5}], "error": "A slip."}
+    await systems.post("claim", {"agent_id": "ada"})
+    await systems.post("complete", {**said, "status": "done"}, UNSEEN)
+    await systems.run("hand-back")
+    [sent] = [each.document for each in systems.theirs.heard if each.path.endswith("/complete")]
+    assert sent == {**said, "status": "completed"}
+
+
 async def test_a_claim_under_the_old_id_stays(systems):
     await systems.ask.post("/api/v1/tasks/atlas.7/claim", {"agent_id": "ada"}, checked=False)
     await systems.run("hand-back")

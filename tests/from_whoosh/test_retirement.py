@@ -266,6 +266,25 @@ async def test_an_unknown_status_of_a_result_is_named_before_the_switch(site):
     assert 'got "in_progress"' in risk and risk in output and "whoosh.result_statuses" in output
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("path", "said", "cause"),
+    [
+        ("tasks/a/complete", {"artifacts": list(map(str, range(101)))}, "101 are listed"),
+        ("tasks/a/review", {"verdict": "reject", "reason": "No. " * 120_000}, "bytes as JSON"),
+        ("teams/a/submissions", {"artifacts": ["ucxl://a"], "status": "failed"}, "has failed"),
+        ("projects", {"project_id": "a", "project_brief": {"goal": "maps"}}, "expected a text"),
+        ("agents/register", {"capabilities": [{"name": "go"}]}, "expected a list of texts"),
+    ],
+)
+async def test_a_request_that_cannot_be_kept_is_named_before_the_switch(site, path, said, cause):
+    site.switch("shadow")
+    site.configure(access=BearerAccessConfig(anonymous=frozenset({"agent", "developer", "service"})))
+    assert (await site.ask.post(f"/api/v1/{path}", {"agent_id": "ada", **said}, checked=False)).status == 200
+    [risk] = await site.risks("caller")
+    assert cause in risk
+
+
 def test_thousands_of_paths_neither_fill_the_table_nor_displace_a_frequent_route():
     table = {"frequent": traffic.CallCount(2)}
     for number in range(3_000):

@@ -85,7 +85,7 @@ async def post_team_submission(request: web.Request) -> web.Response:
     call = await adapter.read_agent_request(request)
     node = request.app[NODE_APP_KEY]
     artifact_hashes = parse_artifact_hashes(call.document)
-    result = _parse_submitted_result(node, call.document, artifact_hashes)
+    result = parse_submitted_result(node, call.document, artifact_hashes)
     project_id = derived_ids.derive_project_id(request.match_info["id"])
     if (failed := await agents.record_agent_activity(request, call)) is not None:
         return failed
@@ -124,7 +124,7 @@ def _check_artifact_count(hashes: list[str], most: int) -> None:
         raise Malformed(f"artifacts: {len(hashes)} are listed; at most {most} can be kept")
 
 
-def _parse_submitted_result(node: Node, said: Mapping[str, Any], hashes: list[str]) -> ReportedContent:
+def parse_submitted_result(node: Node, said: Mapping[str, Any], hashes: list[str]) -> ReportedContent:
     """Parse a submission's text and artifacts. They need a report, because the state keeps only hashes for long."""
     scanner = node.secret_check.scanner
     if not node.chart.keeps_reports:  # nodes of 0.14.0 may still serve
