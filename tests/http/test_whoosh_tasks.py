@@ -145,6 +145,12 @@ async def test_another_object_is_another_result(ask, claimed):
     assert [(await step(ask, "complete", result={"a": n})).status for n in (1, 1, 2)] == [200, 200, 409]
 
 
+async def test_a_second_result_is_told_that_the_first_stays(ask, claimed):
+    await step(ask, "complete", result=" \n")
+    assert (await shown(ask))["result"] is None
+    assert "already completed" in (await step(ask, "complete", result="Drawn.")).body["error"]
+
+
 async def test_a_reported_error_never_passes_silently(ask, claimed):
     assert (await step(ask, "complete", status="completed", success=False)).body["status"] == "open"
     await step(ask, "claim")

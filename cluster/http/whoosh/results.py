@@ -80,7 +80,8 @@ def parse_task_result(
     warnings: tuple[str, ...] = ()
     said = _lower_known_field_names(said, artifact_fields)
     reason_fields = REASON_FIELDS if is_completed else REASON_FIELDS + _FURTHER_REASON_FIELDS
-    if is_completed and (unknown := _select_unknown_fields(said, artifact_fields)):
+    unknown = _select_unknown_fields(said, artifact_fields)
+    if is_completed and unknown.keys() - RESULT_FIELDS:
         warnings = (UNKNOWN_FIELDS_WARNING,)
         said = {"result": unknown, "error": said.get("error")}
     redactor = TextRedactor(scanner)
