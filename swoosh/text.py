@@ -25,7 +25,7 @@ _JSON_ERROR_REWORDINGS = {
 }
 _TOML_ERROR_REWORDINGS = {
     "Cannot declare": "the table is there twice; move these keys into the first one",
-    "Cannot overwrite a value": "the key is there twice",
+    "Cannot overwrite a value": "the key is there twice; remove one",
     "Invalid value": "this is no value; text needs quotes",
     **dict.fromkeys(
         ("Invalid hex value", "Unescaped '\\' in a string"), "double each backslash, or put the text in single quotes"

@@ -86,7 +86,7 @@ async def call_outside_system(url, authorities):
     outbound = SimpleNamespace(authorities=authorities, proxy="", no_proxy=())
     client = open_outbound_http_client(SimpleNamespace(outbound=outbound))
     try:
-        async with await client.open_proxied_response("GET", url, (), b"", 60) as response:
+        async with await client.open_proxied_response("GET", url, (), b"", 60, lambda: None) as response:
             assert response.status == 200
     finally:
         await client.close()

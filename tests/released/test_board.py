@@ -76,7 +76,7 @@ def test_the_newest_sample_has_a_value_for_every_member_of_the_board():
     added.remove("Removed")  # retention_maker.py makes that sample
     added -= {"SubmittedAs", "AcceptedCommit", "Unapproved"}  # council_maker.py makes that sample
     added -= {"Subject", "Replies", "ReviewRounds", "Returned", "Resubmitted"}  # and that one
-    added -= {"RejectedResults", "ResultReport", "ReasonReport"}  # and that one
+    added -= {"RejectedResults", "ResultReport", "ReasonReport", "Ingested"}  # and that one
     of_the_queue.remove("Runners")  # and that one
     assert added | of_the_queue | {"Setup", "Protected", "Caches"} <= found, "add it in board_maker.py"
 

@@ -114,7 +114,9 @@ async def test_stored_reports_read_back(tmp_path):
                 tasks = [await client.get(f"/api/v1/tasks/fornax.{name}") for name in ("map", "issue-1")]
                 delivered, waiting = (await client.get("/api/v1/councils/fornax/artifacts"))["submissions"]
                 council = await client.get("/api/v1/councils/draco")
+                state = await client.state("fornax")
     finally:
         cluster.close()
+    assert "'Ingested'" in str(state.projection)
     assert [(each["result"], each["artifacts"]) for each in (*tasks, delivered)] == [(LONG_TEXT, ARTIFACTS)] * 3
     assert tasks[1]["reviews"][0]["reason"] == waiting["result"] == council["requested"]["project_brief"] == LONG_TEXT
