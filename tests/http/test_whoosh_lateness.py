@@ -144,6 +144,19 @@ async def test_only_a_large_step_of_the_clocks_hides_that_a_request_is_late(node
     assert (await nodes.send(RIVAL, nodes.second)).status == expected
 
 
+async def test_a_small_step_of_the_clocks_counts_after_they_have_caught_up_with_the_log(nodes):
+    await nodes.run(INGEST)
+    node = nodes.node
+    stamp_ms = node.machine.position.stamp_us // 1000
+    caught_up = ClockRange(0, (stamp_ms + 100) * 1000 - node.clock.wall_us())
+
+    def were_set_back(read_ago_us):
+        read_us = node.clock.uptime_us() - read_ago_us
+        return arrival._were_clocks_set_back(node, arrival._Arrival(read_us, read_us, stamp_ms, read_us), caught_up)
+
+    assert (were_set_back(50_000), were_set_back(200_000)) == (False, True)
+
+
 async def test_an_import_is_never_late(nodes):
     await nodes.run(INGEST, CLAIM)
     status, _ = await nodes.send_late(RIVAL._replace(headers={arrival.IMPORT_HEADER: "1"}), RELEASE)

@@ -84,11 +84,15 @@ class FreezeDetector:
 
 
 class _Arrival(NamedTuple):
-    """Holds the uptimes between which a request has reached this machine, and the log's time that it surely follows."""
+    """Holds the uptimes between which a request has reached this machine, and the log's time that it surely follows.
+
+    ``read_us`` is the uptime at which this process began to serve it.
+    """
 
     earliest_us: int
     latest_us: int
     applied_ms: int
+    read_us: int
 
 
 FREEZE_DETECTOR = web.AppKey("freeze_detector", FreezeDetector)
@@ -116,7 +120,7 @@ def record_arrival(request: web.Request) -> None:
     else:
         longest_us = shortest_us = max(0, age_us - SOCKET_AGE_ERROR_US)
     applied_ms = node.machine.position.stamp_us // 1000 if longest_us <= FRESH_US else _read_own_step_ms(request)
-    request[_ARRIVAL_KEY] = _Arrival(now_us - longest_us, now_us - shortest_us, applied_ms)
+    request[_ARRIVAL_KEY] = _Arrival(now_us - longest_us, now_us - shortest_us, applied_ms, now_us)
 
 
 def record_step_of_connection(request: web.Request, project_id: str, seq: int) -> None:
@@ -162,9 +166,13 @@ def estimate_send_time(request: web.Request) -> SendTime:
     offset_us = node.clock.wall_us() - node.clock.uptime_us()
     earliest_us = arrival.earliest_us - 2 * SOCKET_AGE_ERROR_US + offset_us + clocks.least_us
     earliest_ms = _convert_to_log_ms(node, earliest_us) if known_clocks else arrival.applied_ms
-    if _is_log_ahead_of(node, clocks):
+    if _were_clocks_set_back(node, arrival, clocks):
         clocks = clocks._replace(most_us=clocks.most_us + SMALL_CLOCK_STEP_US)
-    if _is_log_ahead_of(node, clocks) or IMPORT_HEADER in request.headers or IS_DECIDED_BY_WHOOSH_KEY in request:
+    if (
+        _were_clocks_set_back(node, arrival, clocks)
+        or IMPORT_HEADER in request.headers
+        or IS_DECIDED_BY_WHOOSH_KEY in request
+    ):
         return build_never_late_time(earliest_ms)
     latest_ms = max(arrival.applied_ms, _convert_to_log_ms(node, arrival.latest_us + offset_us + clocks.most_us))
     possible_ms = max(arrival.applied_ms, _convert_to_log_ms(node, arrival.earliest_us + offset_us + clocks.most_us))
@@ -172,8 +180,13 @@ def estimate_send_time(request: web.Request) -> SendTime:
     return SendTime(latest_ms if known_clocks else limits.HLC_MS_MAX, possible_ms, stated_ms, earliest_ms)
 
 
-def _is_log_ahead_of(node: Node, clocks: ClockRange) -> bool:
-    return node.machine.position.stamp_us // 1000 > _convert_to_log_ms(node, node.clock.wall_us() + clocks.most_us)
+def _were_clocks_set_back(node: Node, arrival: _Arrival, clocks: ClockRange) -> bool:
+    """Return whether the log is ahead of the fastest clock, or was so when the request was read."""
+    fastest_us = node.clock.wall_us() + clocks.most_us
+    if node.machine.position.stamp_us // 1000 > _convert_to_log_ms(node, fastest_us):
+        return True
+    served_for_us = node.clock.uptime_us() - arrival.read_us
+    return arrival.applied_ms > _convert_to_log_ms(node, fastest_us - served_for_us)
 
 
 def get_strictest_send_time(request: web.Request) -> SendTime:
