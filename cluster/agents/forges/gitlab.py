@@ -230,9 +230,10 @@ class GitLabClient(ForgeClient):
 
     async def read_issue_conversation(self, number: int) -> ForgeConversation:
         read_ms = self._http.now_ms
-        notes = await self._http.list_all_items(f"/issues/{number}/notes", _OLDEST_FIRST)
-        self._last_editors = number, read_ms, frozenset(map(_parse_user_login, filter(_is_edit_note, notes)))
-        return await self._read_conversation(f"/issues/{number}", [(each, None) for each in notes])
+        notes = await self._read_notes(f"/issues/{number}")
+        editors = frozenset(_parse_user_login(note) for note, _ in notes if _is_edit_note(note))
+        self._last_editors = number, read_ms, editors
+        return await self._read_conversation(f"/issues/{number}", notes)
 
     async def _read_edit_notes(self, issue: ForgeIssue) -> list[LenientJson]:
         notes = await self._http.list_all_items(f"/issues/{issue.number}/notes", _OLDEST_FIRST)

@@ -167,6 +167,16 @@ async def test_at_gitlab_a_job_that_may_fail_is_marked_and_the_merged_result_cou
     assert await forge.read_commit_checks(newer) == []
 
 
+async def test_at_gitlab_the_comments_of_an_issue_have_their_threads():
+    server = GitLabServer()
+    number = server.open_issue("eve", "Title")
+    notes = [{"id": n, "author": {"username": "eve"}, "created_at": f"2026-01-0{n}T00:00:00Z"} for n in (1, 2, 3)]
+    threads = [{"id": "a", "notes": [notes[0], notes[2]]}, {"id": "b", "notes": [notes[1]]}]
+    server.interfere = lambda request: reply_of(200, threads) if "/discussions" in request.url else None
+    comments = (await server.client().read_issue_conversation(number)).comments
+    assert [(each.id, each.thread) for each in comments] == [("comment-1", "a"), ("comment-2", "b"), ("comment-3", "a")]
+
+
 async def test_at_gitlab_a_ticked_box_is_an_edit_and_internal_notes_stay_internal():
     server = GitLabServer()
     forge = server.client()
@@ -177,7 +187,10 @@ async def test_at_gitlab_a_ticked_box_is_an_edit_and_internal_notes_stay_interna
         later | {"id": 1, "body": "changed the description", "system": False},
         later | {"id": 2, "body": "Our password is", "internal": True},
     ]
-    server.interfere = lambda request: reply_of(200, notes) if "/notes" in request.url else None
+    lists = {"notes": notes, "discussions": [{"id": "a", "notes": notes}]}
+    server.interfere = lambda request: next(
+        (reply_of(200, listed) for name, listed in lists.items() if f"/{name}" in request.url), None
+    )
     assert [each.id for each in (await forge.read_issue_conversation(number)).comments] == ["comment-1"]
     assert not await forge.list_editors_since(issue, server.now_ms)
     notes.append(later | {"id": 3, "body": "marked the checklist item **a** as completed", "system": True})
