@@ -49,6 +49,7 @@ from cluster.cli.common.expected_cluster import ExpectedCluster
 from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.options import EXISTING_FILE, EXISTING_FOLDER, read_user_file
 from cluster.cli.common.output import output_option, print_json
+from cluster.cli.common.output_files import OutputFile, OutputKind
 from cluster.cli.common.questions import is_user_present
 from cluster.config import Misconfigured
 from cluster.directory.opening import open_directory
@@ -171,7 +172,7 @@ class _FinishedRun:
 @click.option(
     "--report",
     "page",
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=OutputFile(OutputKind("chaos report", rb"<!doctype html>.*<span class=verdict ")),
     help="Where to write the HTML report. Default: chaos-DATE-TIME.html. A failed run leaves a ZIP file beside it.",
 )
 @output_option
@@ -313,8 +314,10 @@ def _judge_file(file: Path, page: Path | None, output: str) -> RunVerdict:
 
 
 def _keep_run(finished: _FinishedRun, page: Path, token: str | None) -> Path | None:
-    """Write the run's file beside its report. Return None if that fails."""
+    """Write the run's file beside its report, under a name that is free. Return None if that fails."""
     file = page.with_name(f"{page.name.removesuffix('.html')}.zip")
+    while exists(file):
+        file = file.with_stem(f"{file.stem}-run")
     whoosh = finished.whoosh
     secrets = (token, whoosh.token, whoosh.webhook_secret) if whoosh else (token,)
     try:

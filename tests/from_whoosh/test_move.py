@@ -78,7 +78,8 @@ async def legacy() -> AsyncIterator[Legacy]:
 async def test_a_capture_shows_what_changed_since(legacy: Legacy, tmp_path: Path) -> None:
     file = tmp_path / "whoosh.jsonl"
     mask = tmp_path / "mask.json"
-    assert (await legacy.run("golden", "capture", legacy.url, file)).exit_code == 0
+    for _ in range(2):  # the second run replaces the file of the first
+        assert (await legacy.run("golden", "capture", legacy.url, file)).exit_code == 0
     nowhere = await legacy.run("golden", "capture", legacy.url, tmp_path / "new" / "whoosh.jsonl")
     assert nowhere.exit_code == 2 and "make it first" in nowhere.stderr, "it says so before it asks"
     assert (await legacy.run("golden", "compare", file, legacy.url)).exit_code == 0

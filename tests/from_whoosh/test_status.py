@@ -135,5 +135,6 @@ async def test_the_report_comes_as_a_table_as_json_and_as_a_page(serve: Serve, t
     document = msgspec.json.decode((await run(ask, "shadow", "report", "-o", "json")).stdout)
     assert document["summary"]["council"]["compared"] == 0
     page = tmp_path / "report.html"
-    assert (await run(ask, "shadow", "report", "--html", str(page))).exit_code == 0
+    for _ in range(2):  # the second run replaces the file of the first
+        assert (await run(ask, "shadow", "report", "--html", str(page))).exit_code == 0
     assert page.read_text().startswith("<!doctype html>")

@@ -8,6 +8,7 @@ import click
 
 from cluster.cli.common.connection import CommandConnection, add_credential_options, add_endpoint_options
 from cluster.cli.common.messages import exit_with_error
+from cluster.cli.common.output_files import OutputFile, OutputKind
 from cluster.cli.common.project_options import project_option
 from cluster.cli.common.queries import fetch_active_chart, fetch_state_or_exit
 from cluster.cli.develop.graphviz import GraphvizError, convert_dot_to_svg
@@ -19,6 +20,9 @@ from swoosh.client.tokens import (
 )
 from swoosh.drawing import ActivePhases, render_dot, render_mermaid
 
+_DRAWING = OutputKind(
+    "drawing of the statechart", rb"<\?xml.*<title>SWOOSH</title>|digraph SWOOSH |stateDiagram-v2.*\bBOOT\b"
+)
 _LIVE_CHART_TIMEOUT_SECONDS = 5.0
 
 
@@ -31,7 +35,7 @@ _LIVE_CHART_TIMEOUT_SECONDS = 5.0
     show_default=True,
     help="The format of the drawing. svg needs Graphviz.",
 )
-@click.option("--out", type=click.Path(dir_okay=False, path_type=Path), help="Write here instead of standard output.")
+@click.option("--out", type=OutputFile(_DRAWING), help="Write here instead of standard output.")
 @click.option("--live", is_flag=True, help="Ask the cluster, and mark the current phases of --project.")
 @project_option
 @add_endpoint_options

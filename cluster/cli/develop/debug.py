@@ -18,6 +18,7 @@ from cluster.cli.common.errors import run_async_command
 from cluster.cli.common.member_transport import direct_to_node
 from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.options import EXISTING_FILE
+from cluster.cli.common.output_files import OutputFile, OutputKind
 from cluster.cli.operations.health_survey import fetch_health_of_members
 from cluster.cli.projects.policy import fetch_policy_or_use_built_in, load_policy_or_exit
 from cluster.shhh.scanner import Scanner
@@ -83,7 +84,7 @@ def debug() -> None:
 @debug.command(epilog="Example: swoosh debug bundle --out problem.tar.gz")
 @click.option(
     "--out",
-    type=click.Path(dir_okay=False, path_type=Path),
+    type=OutputFile(OutputKind("debug bundle", rb"\x1f\x8b.{8}swoosh-debug")),
     default=Path("swoosh-debug.tar.gz"),
     help="The archive to write. Default: swoosh-debug.tar.gz.",
 )
@@ -126,7 +127,7 @@ def _apply_redactions(forms: Iterable[tuple[re.Pattern[str], str]], text: str) -
 def build_tar_archive(files: dict[str, bytes]) -> bytes:
     """Build a compressed tar archive of these files."""
     target = io.BytesIO()
-    with tarfile.open(fileobj=target, mode="w:gz") as archive:
+    with tarfile.open("swoosh-debug.tar.gz", "w:gz", target) as archive:
         for name, data in sorted(files.items()):
             entry = tarfile.TarInfo(f"swoosh-debug/{name}")
             entry.size = len(data)

@@ -13,6 +13,7 @@ from cluster.cli.common.connection import (
 )
 from cluster.cli.common.errors import run_async_command
 from cluster.cli.common.messages import exit_with_error, print_message
+from cluster.cli.common.output_files import OutputKind
 from cluster.cli.common.project_options import create_key_option
 from cluster.cli.operations.directory_options import choose_endpoints, exit_on_directory_error, print_apply_advice
 from cluster.cli.operations.identity import fetch_identity_entries
@@ -33,6 +34,7 @@ from swoosh.hlc import format_timestamp
 
 DAY_MS = 86_400_000
 REQUEST_TIMEOUT_SECONDS = 2.0
+_LICENSE_FILE = OutputKind("license", rb'.*"license_id"')
 
 
 @click.group("license")
@@ -70,6 +72,8 @@ def new(
         if not is_dir(path):
             if not (cluster_id and key):
                 raise click.UsageError(f"{path} is not a cluster's directory, so give --cluster-id and --key")
+            if refusal := _LICENSE_FILE.explain_refusal(path):
+                exit_with_error(refusal)
             _write_license(connection, path, cluster_id, key, days)
             return
         directory = open_directory(path)

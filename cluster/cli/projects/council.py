@@ -17,6 +17,7 @@ from cluster.cli.common.connection import CommandConnection, add_connection_opti
 from cluster.cli.common.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.options import CommandFunction, yes_option
+from cluster.cli.common.output_files import OutputFile, OutputKind
 from cluster.cli.common.project_options import create_key_option, project_option
 from cluster.cli.common.queries import fetch_state_or_exit
 from cluster.cli.common.questions import confirm_or_abort
@@ -56,7 +57,9 @@ def _add_motion_options(command: CommandFunction) -> CommandFunction:
 
 @council.command(epilog="Example: swoosh council vote --project atlas --key elector.pem --post")
 @_add_motion_options
-@click.option("--out", type=click.Path(dir_okay=False, path_type=Path), help="Write the vote here, not to stdout.")
+@click.option(
+    "--out", type=OutputFile(OutputKind("vote", rb'{.*"swoosh\.vote\.')), help="Write the vote here, not to stdout."
+)
 @click.option("--post", is_flag=True, help="Send the vote to the cluster's leader instead.")
 @yes_option
 @create_key_option("An elector's key")

@@ -14,11 +14,11 @@ import click
 from cluster.cli.common.connection import parse_endpoint, token_option
 from cluster.cli.common.errors import exit_on_storage_error, run_async_command
 from cluster.cli.common.messages import exit_if_nothing_to_check, exit_with_error, print_message
-from cluster.cli.common.options import read_json_object, read_user_file
+from cluster.cli.common.options import EXISTING_FILE, read_json_object, read_user_file
 from cluster.cli.common.output import print_table
+from cluster.cli.common.output_files import OutputFile, OutputKind
 from cluster.common.text import format_count_with_noun
 from cluster.runtime.clock import SystemClock
-from cluster.runtime.paths import is_dir
 from swoosh.client import retry
 from swoosh.client.tokens import (
     AuthorisedTransport,
@@ -36,16 +36,6 @@ RATE_LIMIT_WAIT_MAX_SECONDS = 120.0
 """Limits the total time that one request waits while the server responds with 429 Too Many Requests."""
 DEFAULT_RETRY_AFTER_SECONDS = 5.0
 """Is the time to wait before a retry if a 429 Too Many Requests response names no delay."""
-EXISTING_FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
-
-
-def validate_output_path(_: click.Context, __: click.Parameter, path: Path | None) -> Path | None:
-    """Check that the folder of the output file ``path`` exists, so that the command fails before it fetches the
-    file's content.
-    """
-    if path is not None and not is_dir(path.parent):
-        raise click.BadParameter(f"there is no folder {path.parent}; make it first")
-    return path
 
 
 @click.group()
@@ -55,7 +45,7 @@ def golden() -> None:
 
 @golden.command(epilog="Example: swoosh golden capture http://whoosh:8800 whoosh.jsonl")
 @click.argument("url")
-@click.argument("file", type=click.Path(dir_okay=False, writable=True, path_type=Path), callback=validate_output_path)
+@click.argument("file", type=OutputFile(OutputKind("capture", rb'{"path":[^\n]*"status":')))
 @click.option(
     "--requests", type=EXISTING_FILE, help="Send these instead: a JSON object with path, method and body in each line."
 )

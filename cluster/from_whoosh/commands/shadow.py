@@ -9,14 +9,10 @@ import msgspec
 from cluster.cli.common.connection import CommandConnection, add_connection_options, token_option
 from cluster.cli.common.errors import exit_on_storage_error, run_async_command
 from cluster.cli.common.messages import exit_if_nothing_to_check, exit_with_error, print_message
-from cluster.cli.common.options import read_user_file
+from cluster.cli.common.options import EXISTING_FILE, read_user_file
 from cluster.cli.common.output import output_option, print_json, print_table
-from cluster.from_whoosh.commands.golden import (
-    EXISTING_FILE,
-    build_document_reader,
-    open_request_sender,
-    validate_output_path,
-)
+from cluster.cli.common.output_files import OutputFile, OutputKind
+from cluster.from_whoosh.commands.golden import build_document_reader, open_request_sender
 from swoosh.errors import Malformed
 
 if TYPE_CHECKING:
@@ -31,8 +27,7 @@ follow.
 
 html_option = click.option(
     "--html",
-    type=click.Path(dir_okay=False, writable=True, path_type=Path),
-    callback=validate_output_path,
+    type=OutputFile(OutputKind("report of the comparison", rb"<!doctype html>.*<title>SWOOSH compared with WHOOSH")),
     help="Write the report to this file, as an HTML page.",
 )
 

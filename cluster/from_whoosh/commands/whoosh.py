@@ -9,9 +9,9 @@ import click
 from cluster.cli.common.connection import CommandConnection, add_connection_options
 from cluster.cli.common.errors import exit_on_storage_error, run_async_command
 from cluster.cli.common.messages import exit_with_error, print_message
-from cluster.cli.common.options import read_user_file
+from cluster.cli.common.options import EXISTING_FILE, read_user_file
 from cluster.cli.common.output import print_json, print_table
-from cluster.from_whoosh.commands.golden import EXISTING_FILE, build_document_reader, open_request_sender
+from cluster.from_whoosh.commands.golden import build_document_reader, open_request_sender
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.paths import exists
 from swoosh.text import replace_unprintable

@@ -100,7 +100,8 @@ async def test_a_bundle_says_who_is_in_the_cluster_what_is_set_and_what_was_refu
     refused = operator.node.created("apollo", current_state_hash="sha256-" + "0" * 64)
     async with aiohttp.ClientSession(operator.url) as session:
         await session.post("/transition", json=refused)
-    done = await operator.run("debug", "bundle", "--out", str(tmp_path / "b.tar.gz"))
+    for _ in range(2):  # the second run replaces the file of the first
+        done = await operator.run("debug", "bundle", "--out", str(tmp_path / "b.tar.gz"))
     assert done.exit_code == 0, done.output
     held = unpacked((tmp_path / "b.tar.gz").read_bytes())
     found = {name: json.loads(held[f"nodes/1/{name}"]) for name in ("members", "cluster", "rejections", "health")}

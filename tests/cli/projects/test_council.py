@@ -78,7 +78,8 @@ async def test_an_elector_is_shown_the_motion_before_signing(office: Office) -> 
 
 async def test_a_vote_goes_to_a_file_or_to_the_leader(office: Office) -> None:
     path = office.keys / "vote.json"
-    done = await office.swoosh("council", "vote", "--yes", "--out", path, key="ed")
+    for _ in range(2):  # the second run replaces the file of the first
+        done = await office.swoosh("council", "vote", "--yes", "--out", path, key="ed")
     assert done.exit_code == 0 and vote_of(path.read_text()).voter == KEYS["ed"].principal
     posted = await office.swoosh("council", "vote", "--yes", "--post", key="eva")
     assert posted.exit_code == 0 and "counted" in posted.stderr
