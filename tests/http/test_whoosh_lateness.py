@@ -144,6 +144,16 @@ async def test_only_a_large_step_of_the_clocks_hides_that_a_request_is_late(node
     assert (await nodes.send(RIVAL, nodes.second)).status == expected
 
 
+@pytest.mark.parametrize(("waited_us", "expected"), [(1_000_000, 503), (0, 200)])
+async def test_a_request_that_has_waited_must_be_sent_again_while_the_leaders_clock_is_disputed(
+    nodes, monkeypatch, waited_us, expected
+):
+    await nodes.run(INGEST, CLAIM, RELEASE)
+    monkeypatch.setattr(nodes.node.raft, "estimate_leader_clocks", lambda: ClockRange(-60_000_000, 60_000_000))
+    monkeypatch.setattr(arrival, "_read_socket_age_us", lambda _: waited_us)
+    assert (await nodes.send(RIVAL, nodes.second)).status == expected
+
+
 async def test_a_small_step_of_the_clocks_counts_after_they_have_caught_up_with_the_log(nodes):
     await nodes.run(INGEST)
     node = nodes.node
@@ -277,6 +287,12 @@ def test_a_stated_time_is_corrected_by_the_senders_least_lag():
     clocks = SenderClocks()
     assert clocks.correct_stated_time("ada", 10_000, 10_300) == 10_300
     assert clocks.correct_stated_time("ada", 20_000, 29_000) == 20_300
+
+
+def test_an_earlier_doubt_about_the_leaders_clock_does_not_stay_in_a_senders_lag():
+    clocks = SenderClocks()
+    assert clocks.correct_stated_time("ada", 10_000, 10_510, offset_ms=500) == 10_510
+    assert clocks.correct_stated_time("ada", 20_000, 29_000, offset_ms=0) == 20_010
 
 
 def test_copies_of_one_request_do_not_show_a_slow_clock():

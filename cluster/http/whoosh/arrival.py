@@ -32,6 +32,10 @@ FRESH_US = 20_000
 """A request that has waited no longer than this counts as sent after every step that this node has applied."""
 SMALL_CLOCK_STEP_US = 500_000
 """If the clocks were set back by less than this, a request that has waited for longer is still recognised as late."""
+DISPUTED_CLOCKS_US = 2_000_000
+"""If the leader's clock is known less exactly than this, a member's clock is wrong, and it may be the leader's."""
+LONG_WAIT_US = 500_000
+"""While the clocks are disputed, a request that has waited for longer than this may have been overtaken."""
 WAKEUP_SECONDS = 0.25
 FREEZE_US_MIN = 500_000
 BACKLOG_US = 1_000_000
@@ -144,6 +148,11 @@ def get_earliest_arrival_us(request: web.Request) -> int:
     return request[_ARRIVAL_KEY].earliest_us
 
 
+def get_latest_arrival_us(request: web.Request) -> int:
+    """Return the uptime by which a request had reached this machine. It needs `record_arrival`."""
+    return request[_ARRIVAL_KEY].latest_us
+
+
 def _read_socket_age_us(request: web.Request) -> int | None:
     """Return how long ago the request's connection last received data, or None if that is unknown."""
     connection = request.get_extra_info("socket")
@@ -175,7 +184,10 @@ def estimate_send_time(request: web.Request) -> SendTime:
     ):
         return build_never_late_time(earliest_ms)
     latest_ms = max(arrival.applied_ms, _convert_to_log_ms(node, arrival.latest_us + offset_us + clocks.most_us))
-    possible_ms = max(arrival.applied_ms, _convert_to_log_ms(node, arrival.earliest_us + offset_us + clocks.most_us))
+    are_clocks_disputed = clocks.most_us - clocks.least_us > DISPUTED_CLOCKS_US
+    has_waited_long = arrival.read_us - arrival.earliest_us > LONG_WAIT_US
+    lead_us = clocks.least_us if are_clocks_disputed and has_waited_long else clocks.most_us
+    possible_ms = max(arrival.applied_ms, _convert_to_log_ms(node, arrival.earliest_us + offset_us + lead_us))
     stated_ms = request.get(STATED_TIME_KEY, limits.HLC_MS_MAX)
     return SendTime(latest_ms if known_clocks else limits.HLC_MS_MAX, possible_ms, stated_ms, earliest_ms)
 

@@ -16,7 +16,7 @@ from aiohttp import web
 
 from cluster.http.rate import is_from_trusted_proxy
 from cluster.http.request import REQUEST_START_KEY
-from cluster.http.whoosh.arrival import STATED_TIME_KEY, estimate_arrival_ms
+from cluster.http.whoosh.arrival import STATED_TIME_KEY, estimate_arrival_ms, get_latest_arrival_us
 from swoosh.errors import Malformed
 from swoosh.hlc import HLC
 
@@ -50,15 +50,18 @@ class _OldRequest(NamedTuple):
 
 @dataclass(slots=True)
 class _SenderClock:
-    """Holds what one sender's requests have shown of its clock. ``old`` has only requests since the last fresh one."""
+    """Holds what one sender's requests have shown of its clock. ``old`` has only requests since the last fresh one.
+
+    ``fresh_lags_ms`` are measured against this node's uptime, since its estimate of the log's time may change.
+    """
 
     fresh_lags_ms: deque[int] = field(default_factory=lambda: deque(maxlen=FRESH_REQUESTS_KEPT))
     fresh_at_ms: int | None = None
     old: deque[_OldRequest] = field(default_factory=lambda: deque(maxlen=OLD_REQUESTS_KEPT))
 
-    def note_request(self, stated_ms: int, arrived_ms: int) -> None:
+    def note_request(self, stated_ms: int, arrived_ms: int, offset_ms: int) -> None:
         if arrived_ms - stated_ms <= OLD_MS:
-            self.fresh_lags_ms.append(arrived_ms - stated_ms)
+            self.fresh_lags_ms.append(arrived_ms - offset_ms - stated_ms)
             self.fresh_at_ms = arrived_ms
             self.old.clear()
             return
@@ -82,15 +85,18 @@ class SenderClocks:
     def __init__(self) -> None:
         self._clocks: dict[str, _SenderClock] = {}
 
-    def correct_stated_time(self, sender: str, stated_ms: int, arrived_ms: int) -> int | None:
-        """Return the log's time by which a request was sent, or None if its sender's clock says nothing about that."""
+    def correct_stated_time(self, sender: str, stated_ms: int, arrived_ms: int, offset_ms: int = 0) -> int | None:
+        """Return the log's time by which a request was sent, or None if its sender's clock says nothing about that.
+
+        ``offset_ms`` is the difference between ``arrived_ms`` and this node's uptime at the arrival.
+        """
         clock = self._clocks.pop(sender) if sender in self._clocks else _SenderClock()
         self._clocks[sender] = clock
         if len(self._clocks) > SENDERS_MAX:
             del self._clocks[next(iter(self._clocks))]
-        clock.note_request(stated_ms, arrived_ms)
+        clock.note_request(stated_ms, arrived_ms, offset_ms)
         if clock.was_right_recently(arrived_ms):
-            return stated_ms + max(0, min(clock.fresh_lags_ms))
+            return stated_ms + max(0, min(clock.fresh_lags_ms) + offset_ms)
         return None if clock.is_slow() else stated_ms
 
 
@@ -108,8 +114,9 @@ def record_stated_time(request: web.Request, caller: str, hlc: str) -> None:
     if not stated:
         return
     arrived_ms = estimate_arrival_ms(request)
+    offset_ms = arrived_ms - get_latest_arrival_us(request) // 1000
     clocks = request.app[SENDER_CLOCKS]
-    corrected = [clocks.correct_stated_time(sender, ms, arrived_ms) for sender, ms in stated.items()]
+    corrected = [clocks.correct_stated_time(sender, ms, arrived_ms, offset_ms) for sender, ms in stated.items()]
     if believed := [each for each in corrected if each is not None]:
         request[STATED_TIME_KEY] = min(believed)
 
