@@ -107,7 +107,6 @@ def assert_same(read, whole):
 @pytest.mark.parametrize("seed", range(3))
 async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(seed, monkeypatch):
     monkeypatch.setattr(boards, "BOARD_VERSIONS_MAX", 3)
-    monkeypatch.setattr(board_view, "READS_BEFORE_BOARD_ROUTE_RETRY", 2)
     node = Node()
     chance = random.Random(seed)
     earlier = []
@@ -141,7 +140,7 @@ async def test_the_view_equals_a_whole_read_after_any_steps_gaps_and_restarts(se
     for ((before, _), _), ((after, _), _) in combinations(earlier[::4], 2):
         different = {name: task for name, task in after.tasks.items() if before.tasks.get(name) != task}
         assert find_changed_tasks(before.tasks, after.tasks) == different
-    assert {document.get("whole") for path, document in node.answers if path == "/board"} == {True, False, None}
+    assert {document.get("whole") for path, document in node.answers if path == "/board"} == {True, False}
     assert any(task.conflicts for _, (board, _) in earlier for task in board.tasks.values())
 
 
