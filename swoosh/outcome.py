@@ -189,7 +189,9 @@ ADVICE: dict[Code, RefusalAdvice] = {
         True, "Ask another node, use consistency=linearizable, or allow older data with max_staleness (in seconds)."
     ),
     Code.OUTCOME_UNKNOWN: RefusalAdvice(
-        True, "Send the same request again with the same idem_key: it is applied at most once."
+        True,
+        "Send the same request again with the same idem_key: it is applied at most once, "
+        "unless a WHOOSH behind the nodes answers it.",
     ),
 }
 

@@ -112,6 +112,9 @@ class ShimProxy:
         """Send a POST with the missing fields added, repeating it until a node can answer."""
 
         async def send(amended: AmendedRequest, seconds: float) -> aiohttp.ClientResponse:
+            has_caller_left = request.transport is None or request.transport.is_closing()
+            if has_caller_left and await self._may_reach_whoosh(request):
+                raise RequestNotSent("the caller no longer waits for this request")
             wish = build_prefer_header(request.headers, seconds)
             return await self._send_to_first_endpoint(
                 request, [*headers, *amended.headers.items(), *wish.items()], amended.body

@@ -6,16 +6,19 @@ import json
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Any
+from unittest.mock import Mock
 
 import aiohttp
 import pytest
 from aiohttp import web
+from aiohttp.test_utils import make_mocked_request
 
 from cluster.chaos.programs import find_free_port
 from cluster.http.legacy_proxy import SHIM_HEALTH_PATH, ShimProxy
 from cluster.runtime.clock import SystemClock
 from swoosh import limits
 from swoosh.client.retry import Policy
+from swoosh.client.transport import RequestNotSent
 from tests.helpers.common.web import served
 
 CLAIM = "/api/v1/councils/atlas/claims"
@@ -118,6 +121,18 @@ async def test_a_request_that_may_have_reached_whoosh_is_sent_once(node, other, 
         each.answer = answer
     async with caller.request(method, CLAIM) as response:
         assert (response.status, len(node.asked + other.asked)) == (503, 1)
+
+
+async def test_a_write_is_not_sent_towards_whoosh_once_its_caller_has_left(node: Node) -> None:
+    node.has_whoosh = True
+    shim = ShimProxy([node.url], Policy(budget=0.2), SystemClock())
+    request = make_mocked_request("POST", CLAIM, transport=Mock(is_closing=lambda: True))
+    try:
+        with pytest.raises(RequestNotSent, match="no longer waits"):
+            await shim._send_post_with_retries(request, [], b"{}")
+    finally:
+        await shim.close()
+    assert node.asked == []
 
 
 async def test_an_answer_is_passed_on_unchanged(node: Node, caller: aiohttp.ClientSession) -> None:
