@@ -68,6 +68,8 @@ def _check_body_can_be_kept(node: Node, route: str, fields: Mapping[str, Any]) -
             councils.parse_council_with_descriptions(node, "", fields)
         case "agents/register":
             agents.check_registration_types(fields)
+        case _:
+            pass
 
 
 def _check_ingested_issue(fields: Mapping[str, Any]) -> None:

@@ -219,7 +219,8 @@ If the spare key `offline.key` [has leaked](../security.md#if-a-key-leaks), foll
 
 These are the rare cases of [using your own load balancer](../deploy.md#use-your-own-load-balancer).
 
-**Take care if you retry writes that were already sent**, and never do so while the nodes have a WHOOSH. A node's 429 or 503 can contain `"admitted": false`, which
+**Take care if you retry writes that were already sent**, and never do so while the nodes have a WHOOSH.
+A node's 429 or 503 can contain `"admitted": false`, which
 tells the caller that the write was not applied. After a retry that may be untrue, because the first try can still
 succeed at another node. So your load balancer must replace a 429 or 503 that follows a retry. Respond with 503, and
 with `"code": "OUTCOME_UNKNOWN", "admitted": true` in the body, as the configurations for HAProxy and nginx do.
