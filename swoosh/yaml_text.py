@@ -39,7 +39,8 @@ def _describe_error(text: str, error: yaml.YAMLError) -> str:
     mark = error.problem_mark
     lines = text.splitlines()
     is_tab = mark.line < len(lines) and lines[mark.line][mark.column :].startswith("\t")
-    return f"line {mark.line + 1}: {'indent with spaces, not with a tab' if is_tab else error.problem}"
+    number = min(mark.line + 1, max(1, len(lines)))  # libyaml reports the end of the text as a further line
+    return f"line {number}: {'indent with spaces, not with a tab' if is_tab else error.problem}"
 
 
 class _StrictLoader(yaml.CSafeLoader):

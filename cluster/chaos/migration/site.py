@@ -23,7 +23,7 @@ class Stage(StrEnum):
     SWOOSH = "swoosh"
     BYPASS = "bypass"
     BACK = "back at WHOOSH"
-    SWOOSH_AGAIN = "swoosh again"
+    SWOOSH_AGAIN = "back at SWOOSH"
 
 
 class Freeze(NamedTuple):
