@@ -54,7 +54,7 @@ def predict_refusal(request: web.Request, route: str, body: bytes) -> str | None
 def _check_body_can_be_kept(node: Node, route: str, fields: Mapping[str, Any]) -> None:
     """Raise ``Malformed`` if the route would refuse these fields because it cannot keep them whole."""
     scanner = node.secret_check.scanner
-    match route.removeprefix("POST /api/v1/"):
+    match route.partition("/api/v1/")[2]:
         case "tasks/ingest":
             _check_ingested_issue(fields)
         case "tasks/{id}/complete":
