@@ -74,8 +74,16 @@ def describe_rows(system: str, source: MigrationSystemData, results: StepResults
             f"{kind}: {system} lists {listed:,}; {copied:,} {'to copy' if dry_run else 'copied'}, "
             f"{listed - copied - len(left):,} already there, {len(left):,} left"
         )
+        if kind is RowKind.TASKS and (updated := _count_updated_tasks(results, dry_run=dry_run)):
+            yield f"  of those already there, {updated:,} {'would get' if dry_run else 'got'} a claim or its end"
         for reason, names in group_names_by_reason(left).items():
             yield f"  left {', '.join(names)}: {reason}"
+
+
+def _count_updated_tasks(results: StepResults, *, dry_run: bool) -> int:
+    added = {step.what for step in results if step.kind}
+    done = (step for step, result in results.items() if dry_run or result == "done")
+    return len({step.what for step in done if step.follows} - added)
 
 
 def group_names_by_reason(rows: Iterable[LeftRow]) -> dict[str, list[str]]:

@@ -43,7 +43,9 @@ def list_obstacles_to_switching_part(held: RolloutRegion, seen: ApiPartCompariso
     if seen.incomplete:
         yield "the comparison has a gap"
     elif clean_ms < wanted_ms:
-        yield f"no difference for {duration_text(max(0, clean_ms))}, of {duration_text(wanted_ms)}"
+        clean_ms = max(0, clean_ms)
+        to_go = duration_text(wanted_ms - clean_ms)
+        yield f"no difference for {duration_text(clean_ms)}, of {duration_text(wanted_ms)} ({to_go} to go)"
     if seen.compared < plan.events:
         yield f"{seen.compared} events compared, of {plan.events}"
     if not seen.last_event_ms:

@@ -262,6 +262,9 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
         if pair.held.is_for_repository
         else {"project_id": pair.known}
     )
+    if to is TaskDestination.WHOOSH:
+        yield from _plan_edit_steps(pair, matches)
+    namesakes = _index_unmatched_tasks_by_number(pair, matches)
     due = [each for each in pair.held.tasks if each.id not in matches or not _is_same_work(each, matches[each.id])]
     is_any_missing = len(matches) < len(pair.held.tasks)
     numbers = {derive_task_id(each.name.removeprefix("issue-")) for each in pair.there.tasks if is_any_missing}
@@ -277,6 +280,9 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
                 yield _plan_release_step(pair.name, task, there)
                 there = there._replace(status="open")
             yield from _plan_claim_and_result_steps(pair.name, task, there)
+        elif not task.address and (other := namesakes.get(task.issue_number)):
+            advice = f"{other.id}, if you give both the same title; if that is another task, add this one yourself"
+            yield MigrationStep(pair.name, what, advice, kind=RowKind.TASKS)
         elif to is not TaskDestination.BRIEF or pair.held.is_for_repository:
             body = {**place, **_build_ingest_body(task, own, numbers)}
             yield MigrationStep(
@@ -290,6 +296,30 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
                 adds=task,
                 kind=RowKind.TASKS,
             )
+
+
+def _plan_edit_steps(pair: _ProjectInBothSystems, matches: Mapping[str, WhooshListedTask]) -> Iterator[MigrationStep]:
+    """Name each unfinished task that has another title or text at WHOOSH, which has no known route for an edit."""
+    for task in pair.held.tasks:
+        there = matches.get(task.id)
+        if there is None or task.state == "DONE" or (task.title, task.text) == (there.title, there.text):
+            continue
+        theirs = fit_issue_into_task(there.title, there.text, "")
+        has_other_text = bool(task.text and there.text) and not theirs.is_cut and theirs.text != task.text
+        if theirs.title != task.title or has_other_text:
+            yield MigrationStep(pair.name, f"task {task.id}", f"the new title or text of {there.id}")
+
+
+def _index_unmatched_tasks_by_number(
+    pair: _ProjectInBothSystems, matches: Mapping[str, WhooshListedTask]
+) -> dict[str, WhooshListedTask]:
+    """Map issue numbers to those of the target's tasks that have neither an address nor a match.
+
+    A task with such a number may be the same issue under a new title, or another one. Only a person can tell.
+    """
+    matched = {each.id for each in matches.values()}
+    unmatched = (each for each in pair.there.tasks if not each.address and each.id not in matched)
+    return {each.issue_number: each for each in unmatched if each.issue_number.isdecimal()}
 
 
 def _is_same_work(task: WhooshListedTask, other: WhooshListedTask) -> bool:
@@ -372,7 +402,7 @@ def _plan_claim_and_result_steps(
         yield MigrationStep(project, what, f"a claim of {agent}", claim, follows=task)
     if task.state == "DONE":
         completion = _build_post_request(f"{path}/complete", _build_completion_body(task, agent))
-        yield MigrationStep(project, what, "a completed task", completion)
+        yield MigrationStep(project, what, "a completed task", completion, follows=task)
 
 
 def _build_completion_body(task: WhooshListedTask, agent: str) -> dict[str, Any]:

@@ -75,6 +75,30 @@ async def test_a_result_that_whoosh_has_missed_is_handed_back_whole(systems):
     assert sent == {**said, "status": "completed"}
 
 
+async def test_a_repaired_task_is_counted(systems):
+    await systems.post("claim", {"agent_id": "ada"}, UNSEEN)
+    assert "1 got a claim or its end" in await systems.run("hand-back")
+
+
+@pytest.mark.parametrize("command", ["hand-back", "import"])
+async def test_an_issue_without_an_address_is_not_added_again_under_its_new_title(systems, command):
+    for title, headers in (("Draw teh map", None), ("Draw the map", UNSEEN)):
+        body = {"project_id": "atlas", "issue": {"number": 81, "title": title}}
+        await systems.ask.post("/api/v1/tasks/ingest", body, headers=headers)
+    output = await systems.run(command)
+    assert "if you give both the same title" in output and "1 left" in output
+    assert set(systems.theirs.tasks) == {"atlas.7", "atlas.81"}
+    assert (await systems.ask.get("/api/v1/tasks", headers=UNSEEN)).body["total"] == 2
+
+
+async def test_an_edit_that_whoosh_has_missed_is_named(systems):
+    assert "nothing is missing" in await systems.run("hand-back")
+    edited = {"project_id": "atlas", "issue": issue(7) | {"title": "Draw the rivers"}}
+    await systems.ask.post("/api/v1/tasks/ingest", edited, headers=UNSEEN)
+    output = await systems.run("hand-back")
+    assert "the new title or text of atlas.7" in output and "nothing is missing" not in output
+
+
 async def test_a_claim_under_the_old_id_stays(systems):
     await systems.ask.post("/api/v1/tasks/atlas.7/claim", {"agent_id": "ada"}, checked=False)
     await systems.run("hand-back")

@@ -70,8 +70,8 @@ def status(connection: CommandConnection) -> None:
             click.echo(f"Bypass: everything goes to WHOOSH until {format_timestamp(rollout_status['bypass_until_ms'])}")
         if rollout_status["untold"]:
             click.echo(
-                f"WHOOSH may have missed {rollout_status['untold']} changes that were made here; "
-                "`swoosh whoosh hand-back` sends them"
+                f"WHOOSH may have missed {rollout_status['untold']} changes since the nodes started; "
+                "`swoosh whoosh hand-back --dry-run` shows what it still lacks"
             )
         if rollout_status.get("left_to_whoosh"):
             click.echo(
