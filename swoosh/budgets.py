@@ -14,6 +14,7 @@ from swoosh.state import Attempt, BoardTask, Budget, ProjectUsage, TaskRules, Us
 
 DAY_MS = 86_400_000
 MICROS_PER_CENT = 10_000
+_UNKNOWN_USAGE = Usage()
 
 # --- sums -------------------------------------------------------------------------------------------------------------
 
@@ -37,6 +38,8 @@ def growth(before: Usage, after: Usage) -> Usage:
 
 
 def _combine_usage(one: Usage, other: Usage, combine: Callable[[int, int], int]) -> Usage:
+    if one == other == _UNKNOWN_USAGE:  # as for all of WHOOSH's agents
+        return one
     pairs = ((getattr(one, name), getattr(other, name)) for name in Usage.__struct_fields__)
     return Usage(*(None if a is None and b is None else combine(a or 0, b or 0) for a, b in pairs))
 

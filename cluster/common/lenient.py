@@ -7,7 +7,7 @@ because forges use the same names for different things. A route that must not lo
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from typing import Any
@@ -134,6 +134,14 @@ def get_object_list_field(document: Mapping[str, Any], *names: str) -> list[dict
     return [
         each for each in ([field_value] if isinstance(field_value, dict) else field_value) if isinstance(each, dict)
     ]
+
+
+def lower_field_names(document: Mapping[str, Any], known: Set[str]) -> Mapping[str, Any]:
+    """Return the fields, with the ``known`` names in lower case. Go sends `Status` for a field without a tag."""
+    if all(map(str.islower, document)):
+        return document
+    free = known - document.keys()
+    return {name.lower() if name.lower() in free else name: value for name, value in document.items()}
 
 
 def is_field_false(document: Mapping[str, Any], name: str) -> bool:

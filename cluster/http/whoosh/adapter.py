@@ -540,7 +540,8 @@ def _choose_preceding_hlc(request: web.Request, node: Node, *, in_log_time: bool
 
     Once the cluster has refused a proposal's time, a value from a fast clock is ignored, so that it refuses nothing.
     """
-    stated = stated_times.parse_hlc_header(get_proposal_header(request, "hlc") or str(ZERO_HLC))
+    header = get_proposal_header(request, "hlc")
+    stated = stated_times.parse_hlc_header(header) if header else ZERO_HLC
     is_ahead = stated.ms > node.machine.position.stamp_us // 1000
     return ZERO_HLC if in_log_time and is_ahead else stated
 

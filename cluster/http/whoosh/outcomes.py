@@ -31,13 +31,14 @@ _FURTHER_FAILURE_STATUSES = ("fail", "errored", "aborted", "crashed", "killed", 
 _FURTHER_STATUS_FIELDS = ("state", "outcome")
 _SUCCESS_FIELDS = ("success", "ok")
 _ERROR_FIELDS = ("error", "errors")
+_OUTCOME_FIELDS = frozenset({"status", "exit_code", *_FURTHER_STATUS_FIELDS, *_SUCCESS_FIELDS, *_ERROR_FIELDS})
 
 
 def parse_task_outcome(said: Mapping[str, Any], meanings: Mapping[str, str]) -> ReportedTaskOutcome:
     """Return how the work has ended, as ``find_task_outcome`` does. Raise ``Malformed`` if the status is unknown."""
     if outcome := find_task_outcome(said, meanings):
         return outcome
-    fields = _lower_field_names(said)
+    fields = lenient.lower_field_names(said, _OUTCOME_FIELDS)
     shown = json.dumps(_read_status(fields) or fields["status"], ensure_ascii=False)[:60]
     raise Malformed(
         f"status: expected completed, failed or released, got {shown}; nothing has changed, so report again when the "
@@ -51,7 +52,7 @@ def find_task_outcome(said: Mapping[str, Any], meanings: Mapping[str, str]) -> R
     ``meanings`` maps further statuses to `completed`, `failed` or `released`. Without a status, the work is completed
     unless the body has a sign of failure. Work for which ``success`` is false is never completed.
     """
-    fields = _lower_field_names(said)
+    fields = lenient.lower_field_names(said, _OUTCOME_FIELDS)
     has_status = fields.get("status") not in (None, "")
     status_fields = ("status",) if has_status else _FURTHER_STATUS_FIELDS
     status = lenient.get_first_text_field(fields, *status_fields).lower()
@@ -69,11 +70,6 @@ def find_task_outcome(said: Mapping[str, Any], meanings: Mapping[str, str]) -> R
     has_error = any(map(fields.get, _ERROR_FIELDS)) or fields.get("exit_code") not in (None, 0, "0", "")
     has_failed = has_error and fields.get("success") is not True
     return ReportedTaskOutcome.FAILED if has_failed else ReportedTaskOutcome.COMPLETED
-
-
-def _lower_field_names(said: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields under names in lower case. Go sends `Status` for a field without a tag, and accepts both."""
-    return {name.lower(): value for name, value in said.items()} | dict(said)
 
 
 def guess_task_outcome(said: Mapping[str, Any]) -> tuple[ReportedTaskOutcome, list[str]]:

@@ -34,6 +34,7 @@ _ENVELOPE_FIELDS = frozenset(
     {"agent_id", "agent", "id", "agent_name", "task_id", "status", "success", "error"}
     | {"version", "schema_version", "request_id"}
 )
+_KNOWN_FIELDS = _ENVELOPE_FIELDS.union(RESULT_FIELDS, REASON_FIELDS, _FURTHER_REASON_FIELDS)
 _EXCERPT_HASH_DIGITS = 12
 
 
@@ -78,7 +79,7 @@ def parse_task_result(
     """
     is_completed = how is ReportedTaskOutcome.COMPLETED
     warnings: tuple[str, ...] = ()
-    said = _lower_known_field_names(said, artifact_fields)
+    said = lenient.lower_field_names(said, _KNOWN_FIELDS.union(artifact_fields))
     reason_fields = REASON_FIELDS if is_completed else REASON_FIELDS + _FURTHER_REASON_FIELDS
     unknown = _select_unknown_fields(said, artifact_fields)
     if is_completed and unknown.keys() - RESULT_FIELDS:
@@ -94,7 +95,9 @@ def parse_task_result(
         artifacts=_list_artifacts(listed_in, fields.pop(listed_in, []), scanner),
         details={field: _convert_to_text(value, scanner) for field, value in fields.items()},
     )
-    evidence = scanner.redact_text(choose_result_reference({"result": report.text, **addresses}))
+    evidence = choose_result_reference({"result": report.text, **addresses})
+    if evidence not in report.artifacts:  # those are protected already
+        evidence = scanner.redact_text(evidence)
     is_plain = not needs_report and not report.details and len(report.text) <= limits.TEXT_CHARS_MAX
     if is_plain:
         is_plain = list(report.artifacts) == (list_implied_artifacts(evidence, report.text) if is_completed else [])
@@ -113,12 +116,6 @@ def parse_review_reason(said: Mapping[str, Any], scanner: Scanner) -> ReportedCo
     )
     text, kept = _split_for_state(name, report, scanner, is_plain=not report.details)
     return ReportedContent(text, warnings=redactor.warnings, report=kept)
-
-
-def _lower_known_field_names(said: Mapping[str, Any], artifact_fields: tuple[str, ...]) -> dict[str, Any]:
-    """Return the fields, with `Result` as `result` and so on. Go sends such names for fields without a tag."""
-    known = {*RESULT_FIELDS, *REASON_FIELDS, *_FURTHER_REASON_FIELDS, *artifact_fields, *_ENVELOPE_FIELDS} - set(said)
-    return {name.lower() if name.lower() in known else name: value for name, value in said.items()}
 
 
 def _protect_fields(said: Mapping[str, Any], names: Sequence[str], redactor: TextRedactor) -> dict[str, Any]:
@@ -192,7 +189,8 @@ def _hash_report(report: StepReport) -> str:
 
 def list_implied_artifacts(reference: str, text: str) -> list[str]:
     """Return the artifacts of a result without a report: its ``reference``, unless that only stands for its text."""
-    return [] if reference in ("", text, hash_result_text(sanitize_text(text))) else [reference]
+    is_hash_of_text = reference.startswith(HASH_PREFIX) and reference == hash_result_text(sanitize_text(text))
+    return [] if is_hash_of_text or reference in ("", text) else [reference]
 
 
 def choose_result_reference(said: Mapping[str, Any]) -> str:
