@@ -184,6 +184,15 @@ BUILT_IN_RULES = (
         tags=("secret",),
     ),
 )
+_OWN_TOKEN_PATTERNS = {
+    "bearer-token": ("swoosh-read-[0-9a-f]{192,208}",),
+    # An invitation is an array of seven or eight fields in MessagePack, and the first field is a private key.
+    "private-key": tuple(f"swoosh-invite-{head}[A-Za-z0-9_-]{{43,400}}" for head in ("l8Qg", "mMQg")),
+}
+"""Adds SWOOSH's own read tokens and invitations to the built-in rules with these names.
+
+A policy's hash leaves these patterns out, so that it equals the hash on nodes of 0.14.0 during an upgrade.
+"""
 DEFAULT_VERDICT_LINES = (
     VerdictLine(FindingAction.QUARANTINE, tag="secret", severity=SecretSeverity.HIGH),
     VerdictLine(FindingAction.REDACT, tag="secret"),
@@ -207,7 +216,13 @@ class SecretPolicy:
         self.rules = (*BUILT_IN_RULES, *contents.rules)
         lines = (*contents.verdicts, *DEFAULT_VERDICT_LINES)
         _validate_rules_and_verdicts(self.rules, lines)
-        self.probes = tuple((rule, probe) for rule in self.rules for probe in rule.compile_patterns())
+        self.own_token_probes = tuple(
+            (rule, compile_token_pattern(pattern))
+            for rule in BUILT_IN_RULES
+            for pattern in _OWN_TOKEN_PATTERNS.get(rule.name, ())
+        )
+        listed = ((rule, probe) for rule in self.rules for probe in rule.compile_patterns())
+        self.probes = (*listed, *self.own_token_probes)
         self.verdicts = {rule.name: _find_rule_verdict(rule, lines) for rule in self.rules}
         everything = {"version": contents.version, "rules": self.rules, "verdicts": lines}
         self.hash = digest("policy", msgspec.to_builtins(everything))

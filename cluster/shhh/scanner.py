@@ -9,7 +9,7 @@ A secret that was found must never leave this module.
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from cluster.shhh.pattern import TOKEN_CHAR_CLASS, CompiledPattern
@@ -48,9 +48,14 @@ _RulePattern = tuple[SecretRule, CompiledPattern]
 
 
 class Scanner:
-    """Scans values for secrets and redacts them, according to one policy."""
+    """Scans values for secrets and redacts them, according to one policy.
 
-    def __init__(self, policy: SecretPolicy) -> None:
+    ``finds_own_tokens`` says whether SWOOSH's read tokens and invitations count now. A node leaves them out for as long
+    as nodes of 0.14.0 may run beside it, so that all nodes decide alike.
+    """
+
+    def __init__(self, policy: SecretPolicy, finds_own_tokens: Callable[[], bool] = lambda: True) -> None:
+        self._finds_own_tokens = finds_own_tokens
         self.use(policy)
 
     def use(self, policy: SecretPolicy) -> None:
@@ -139,6 +144,8 @@ class Scanner:
         found = [each for stem, armed in self._plain.items() if stem in text for each in armed]
         folded = text.lower()
         found += [each for stem, armed in self._folded.items() if stem in folded for each in armed]
+        if found and not self._finds_own_tokens():
+            return [each for each in found if each not in self.policy.own_token_probes]
         return found
 
 

@@ -25,12 +25,14 @@ from cluster.cli.projects.propose import print_outcome_and_exit_on_failure
 from cluster.identities import propose_with_certificate, read_identities
 from cluster.runtime.clock import SystemClock
 from swoosh import delegation
-from swoosh.client import Accepted, Client, Key, Outcome, Refused, Rejected
+from swoosh.client import Accepted, Client, ClientError, Key, Outcome, Refused, Rejected
 from swoosh.hlc import duration_text
-from swoosh.principal import normalise, parse_public_key
+from swoosh.principal import READER_ROLE, normalise, parse_public_key
 from swoosh.proposal import CLUSTER
 from swoosh.read_tokens import create_read_token
 from swoosh.state import Identity
+
+PRINTED_TOKEN_HOURS = 12
 
 
 @click.group()
@@ -217,21 +219,41 @@ def list_(connection: CommandConnection) -> None:
     connection.show(entries, ("NAME", "ROLES", "PROJECTS", "REVOKED", "PRINCIPAL"), rows)
 
 
-@identity.command(epilog="Example: swoosh identity token --key admin.pem > admin.token")
+@identity.command(epilog="Example: swoosh identity token --key dashboard.pem > dashboard.token")
 @create_key_option("A registered key")
 @add_connection_options
 def token(connection: CommandConnection, key: Key) -> None:
     """Print a key's token for reading from the cluster.
 
     Use the token with curl, Prometheus or a node's page. Commands and the SDKs make their own token from the key. The
-    token lets you read the key's projects, and is valid until the key is revoked. You cannot revoke the token alone, so
-    give each program its own key.
+    token lets you read the key's projects for 12 hours. If the key has only the role `reader`, its token is valid until
+    the key is revoked. You cannot revoke the token alone, so give each program its own key.
     """
-    made = create_read_token(key, connection.run_with_client(Client.health)["cluster_id"])
+    health = connection.run_with_client(Client.health)
+    expires_at = None
+    if not connection.run_with_client(_is_only_reader, key):
+        expires_at = health["consensus"]["clock_ms"] // 1000 + PRINTED_TOKEN_HOURS * 3600
+        print_message(
+            f"This token expires in {PRINTED_TOKEN_HOURS} hours. For one that lasts, use a key that is registered "
+            f"with only the role {READER_ROLE}."
+        )
+    made = create_read_token(key, health["cluster_id"], expires_at)
     if connection.is_json_output:
-        print_json({"token": made})
+        print_json({"token": made, "expires_at": expires_at})
     else:
         click.echo(made)
+
+
+async def _is_only_reader(client: Client) -> bool:
+    """Return whether the client's key is known to have no role but `reader`.
+
+    Without a leader, a token is still needed to look at the nodes. So the answer is then no, and not an error.
+    """
+    try:
+        own = (await read_identities(client)).get(client.principal)
+    except ClientError:
+        return False
+    return own is not None and set(own.roles) == {READER_ROLE}
 
 
 async def fetch_identity_entries(client: Client) -> dict[str, Any]:

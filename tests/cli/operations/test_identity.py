@@ -11,6 +11,7 @@ from cluster.agents.agent_keys import AGENT_ROLES, register_agent
 from cluster.identities import IdentityCache, read_identities, register_identity
 from cluster.local_cluster.home import RepositoryHome
 from swoosh.client import Client, Key
+from swoosh.read_tokens import parse_key_token
 from swoosh.state import Identity
 from tests.cli.conftest import Operator, key_file
 from tests.helpers.node.invited import ADMIN, step
@@ -140,3 +141,20 @@ async def test_another_role_changes_neither_the_projects_nor_the_owner_of_a_key(
         await registry.refresh_if_changed()
     assert registry.identities[bot] == Identity("bot", ("agent", "elector"), projects, registered_by=ADMIN.principal)
     assert ADMIN.principal in registry.get_valid_certificates(bot)
+
+
+@pytest.mark.parametrize(
+    ("roles", "lasts"), [(["reader"], True), (["reader", "operator"], False), (["admin"], False), ([], False)]
+)
+async def test_only_the_printed_token_of_a_reader_lasts(operator, admin, tmp_path, roles, lasts):
+    if roles:
+        options = (f"--role={role}" for role in roles)
+        added = await operator.run("identity", "add", "new", KEYS["stranger"].principal, *options, "--key", admin)
+        assert added.exit_code == 0, added.output
+    before_s = operator.node.clock.wall_us() // 1_000_000
+    done = await operator.run("identity", "token", "--key", key_file(tmp_path, "stranger"))
+    token = parse_key_token(done.stdout.strip())
+    assert token.is_signed_for(operator.node.cluster_id)
+    after_s = operator.node.clock.wall_us() // 1_000_000
+    assert token.expires_at is None if lasts else before_s <= token.expires_at - 12 * 3600 <= after_s
+    assert ("expires in 12 hours" in done.stderr) != lasts
