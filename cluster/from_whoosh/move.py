@@ -9,9 +9,11 @@ tasks become items of a Design Brief instead, and `swoosh worker run --brief-fil
 plan.
 """
 
+import asyncio
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from enum import Enum, auto
+from functools import partial
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
@@ -32,6 +34,7 @@ from cluster.from_whoosh.inventory import (
 from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask
 from cluster.from_whoosh.task_matching import collapse_to_markdown_line, format_brief_item, match_tasks_across_systems
 from cluster.network.repositories import RepositoryLookup, is_same_repository, normalize_repository_address
+from cluster.runtime.together import cancel_and_wait
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
 from swoosh.state import ProjectRegions
@@ -42,6 +45,8 @@ COPY_ROUNDS_MAX = 5
 
 Agents, projects, roles, tasks and results need one round each, because each kind of item depends on the previous kind.
 """
+PROJECTS_IMPORTED_AT_ONCE = 8
+"""Each step waits for the cluster's disks, which take several at once. WHOOSH gets one request at a time."""
 UNLISTED_RESULT = "accepted, but not listed afterwards; it may have been removed, or share its id with another"
 CHANGED_RESULT = "not done, since the task has changed meanwhile"
 UNKNOWN_AGENT = "unknown"
@@ -132,12 +137,35 @@ async def copy_missing_items(
             if step.kind and results.get(step) == "done":
                 results[step] = UNLISTED_RESULT
             results.setdefault(step, "for an operator" if step.request is None else "not done")
-        for step in new:
-            await _execute_migration_step(step, ask, results, source)
+        execute = partial(_execute_migration_step, ask=ask, results=results, source=source)
+        await _execute_by_project(new, execute, 1 if to is TaskDestination.WHOOSH else PROJECTS_IMPORTED_AT_ONCE)
         if not new:
             break
         changed = {step.project for step in new}
         held = held._replace(projects={name: each for name, each in held.projects.items() if name in changed})
+
+
+async def _execute_by_project(
+    steps: Sequence[MigrationStep], execute: Callable[[MigrationStep], Awaitable[None]], at_once: int
+) -> None:
+    """Execute the steps for agents, and then those of ``at_once`` projects at a time, each project's in their order."""
+    by_project: dict[str, list[MigrationStep]] = {}
+    for step in steps:
+        by_project.setdefault(step.project, []).append(step)
+    for step in by_project.pop("", ()):
+        await execute(step)
+    waiting = iter(by_project.values())
+
+    async def work() -> None:
+        for project_steps in waiting:
+            for step in project_steps:
+                await execute(step)
+
+    workers = [asyncio.ensure_future(work()) for _ in range(at_once)]
+    try:
+        await asyncio.gather(*workers)
+    finally:
+        await cancel_and_wait(workers)
 
 
 async def _execute_migration_step(
