@@ -165,7 +165,9 @@ class AgentInviter:
         endpoints: dict[str, str] = {}
         for number, project_id in enumerate(self._watched.select_projects_for_pass(), 1):
             forming = self._find_council_to_fill(leadership, project_id)
-            if forming is not None:
+            if forming is not None and not (live_agents or discovered):
+                self._watched.mark_idle(project_id)  # there is nobody to ask
+            elif forming is not None:
                 endpoints = endpoints or _merge_endpoints(live_agents, discovered)
                 offers.update(
                     self._plan_role_offers(forming, endpoints, leadership.registry.cluster.identities.entries)

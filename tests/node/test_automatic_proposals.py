@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from contextlib import AbstractAsyncContextManager
 from random import Random
 from typing import Any
+from unittest.mock import AsyncMock, call
 
 import pytest
 
@@ -257,6 +258,14 @@ async def test_an_election_begins_anew_when_too_few_of_its_nodes_are_left() -> N
         await house.run(LATER)
         assert elected(house) == (election, *RULES)
     assert {house.solo.names[each] for each in house.solo.regions().council.electorate} == {"n1", "m1", "m2", "m3"}
+
+
+async def test_sweeps_skip_an_election_in_which_nobody_has_claimed_a_role(monkeypatch: pytest.MonkeyPatch) -> None:
+    house = await forming(FORMED)
+    read = AsyncMock(wraps=house.proposer._claims.read)
+    monkeypatch.setattr(house.proposer._claims, "read", read)
+    await house.run(LATER)
+    assert read.called and call("atlas") not in read.call_args_list
 
 
 async def test_nodes_do_not_take_over_the_election_of_people() -> None:
