@@ -17,11 +17,24 @@ from swoosh.state import PullState
 async def is_unmerged_pull_from_stranger(forge: Forge, pull: ForgePull) -> bool:
     """Return whether ``pull`` was opened by somebody without write access to the repository, and has not been
     merged.
+
+    Raises:
+        TokenLacksPermission: somebody else has opened it, and the token may not ask for that person's rights.
     """
-    with suppress(TokenLacksPermission):  # the token may lack the right to ask
-        if pull.state != PullState.MERGED and not await forge.has_write_access(pull.author):
-            return pull.author != (await forge.read_repository()).user
-    return False
+    if pull.state == PullState.MERGED:
+        return False
+    try:
+        if await forge.has_write_access(pull.author):
+            return False
+    except TokenLacksPermission:
+        if await _is_opened_with_token(forge, pull):
+            return False
+        raise
+    return not await _is_opened_with_token(forge, pull)
+
+
+async def _is_opened_with_token(forge: Forge, pull: ForgePull) -> bool:
+    return pull.author == (await forge.read_repository()).user
 
 
 async def close_pull_with_notice(forge: Forge, pull: ForgePull, notice: description.PullNotice) -> None:

@@ -2,6 +2,8 @@
 
 import pytest
 
+from cluster.agents.forges.base import ForgeClient
+from cluster.agents.forges.interface import TokenLacksPermission
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from swoosh.client.tasks import Ending, Report
 from swoosh.state import Delivery
@@ -226,6 +228,24 @@ def test_a_strangers_request_from_the_tasks_branch_is_not_the_tasks(case):
         assert [each["number"] for each in team.taken("TASK_DELIVERED")] == [theirs + 1]
         assert len(team.taken("CHECK_FINISHED")) == 1
 
+    on_virtual_time(run)
+
+
+def test_a_request_whose_authors_rights_cannot_be_read_is_neither_adopted_nor_closed(monkeypatch):
+    async def refuse(_forge, _login):
+        raise TokenLacksPermission("Give the token the permission to read members.")
+
+    async def run(team):
+        await team.begin("parser", "lexer")
+        await team.work("parser")
+        await team.work("lexer")
+        theirs = team.forge.open_pull("eve", "swoosh/tasks/parser", text="Task: parser")
+        team.helper()
+        await team.until(lambda: team.task("lexer").is_delivered and team.task("parser").delay)
+        assert "Give the token the permission" in team.task("parser").delay
+        assert team.forge.is_open(theirs) and not team.task("parser").pull_request
+
+    monkeypatch.setattr(ForgeClient, "has_write_access", refuse)
     on_virtual_time(run)
 
 
