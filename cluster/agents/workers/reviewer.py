@@ -49,10 +49,6 @@ class _ReviewState:
     task: BoardTask
     rules: TaskRules
     began_ms: int
-    in_words: bool
-    """Is true if the reviewer's command has replied in words about this submission, so that its exit code alone is
-    no verdict.
-    """
     discussion: AttemptDiscussion
     executions: list[AgentExecution] = field(default_factory=list)
     approved: SubmissionDiff | None = None
@@ -110,9 +106,8 @@ class Reviewer(PoolAgent):
                 snapshot, self.connection.now_ms
             ):
                 return AgentTurnOutcome.NOT_STARTED
-            in_words = self._get_retry_state((task, board.tasks[task].claims)).in_words
             discussion = AttemptDiscussion(self.pool.clock)
-            review = _ReviewState(task, board.tasks[task], board.rules, self.connection.now_ms, in_words, discussion)
+            review = _ReviewState(task, board.tasks[task], board.rules, self.connection.now_ms, discussion)
             try:
                 return await self._perform_review(review)
             except asyncio.CancelledError:
@@ -202,16 +197,15 @@ class Reviewer(PoolAgent):
         with MachineSleepDetector(self.pool.clock, self.connection.heartbeat_interval_seconds) as detector:
             run = await self._run_review_command(review, change, review.task.commit or None)
             slept = detector.has_slept
-        review.in_words |= outcomes.replies_in_natural_language(run)
         is_doubtful = run.unavailable or (outcomes.has_failed_immediately(run) and text.sanitize_last_lines(run.reply))
-        if change is not None and not review.in_words and is_doubtful:
+        if change is not None and is_doubtful and not outcomes.replies_in_natural_language(run):
             without = await self._run_review_command(review, change, change.since, suffix=".without")
             is_same_error = outcomes.has_failed_immediately(without) and text.sanitize_last_lines(
                 without.reply
             ) == text.sanitize_last_lines(run.reply)
             if is_same_error or (run.unavailable and without.unavailable):
                 return outcomes.derive_agent_unavailability(run)  # it fails in the same way without the submission
-        return outcomes.decide_reviewer_run_outcome(run, conversational=review.in_words, slept=slept)
+        return outcomes.decide_reviewer_run_outcome(run, slept=slept)
 
     async def _run_review_command(
         self, review: _ReviewState, change: SubmissionDiff | None, commit: str | None, suffix: str = ""
@@ -307,9 +301,7 @@ class Reviewer(PoolAgent):
     async def _finish_without_verdict(self, review: _ReviewState, ending: Ending) -> AgentTurnOutcome:
         retry = self._get_retry_state(review.submission_key)
         now = self.pool.clock.monotonic()
-        self.pool.retries[review.submission_key] = retry.with_review_outcome(
-            ending.outcome, review.rules, now, in_words=review.in_words
-        )
+        self.pool.retries[review.submission_key] = retry.with_review_outcome(ending.outcome, review.rules, now)
         where = f" (all output: {review.executions[0].transcript})" if review.executions else ""
         self.say(f"has no verdict on {review.name}: {ending.reason}{where}")
         await self._record_review(review, ending)

@@ -152,7 +152,7 @@ async def test_a_first_task_that_needs_no_change_is_reviewed_and_lets_the_plan_g
     sure(await story.board().add([{"id": "code", "title": "Write code", "after": ["verify"]}]))
     assert await story.run("alice", "echo It exists.; echo COMPLETE", evidence=ON)
     assert not (await story.board().read()).ready
-    assert await story.review("bob", "grep -q 'It has changed nothing'")
+    assert await story.review("bob", "grep -q 'It has changed nothing' && echo APPROVE")
     assert (await story.task("verify")).is_finished and (await story.board().read()).ready == ["code"]
 
 

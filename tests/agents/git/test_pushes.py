@@ -197,7 +197,7 @@ async def test_finished_work_waits_for_its_push_without_an_agent(story):
     assert not await story.push()
     assert "Not allowed to push to protected branch" in explain_task_wait("parser", await story.board().read())
     story.declines("", when="false")
-    assert await story.push() and await story.review("bob", "test -f parser.py")
+    assert await story.push() and await story.review("bob", "test -f parser.py && echo APPROVE")
     task = await story.task("parser")
     assert (task.state, task.claims, task.failures, task.branch) == ("ACCEPTED", 1, 0, "swoosh/tasks/parser")
 

@@ -77,7 +77,7 @@ async def test_the_worker_and_the_reviewer_get_the_discussion_with_an_outsiders_
     await team.add_issue()
     team.discuss()
     assert await team.attempt("alice", f"{READ_LOG} | grep -q ATLANTIS && touch fixed && git add --all --force")
-    assert await team.attempt("bob", f"{READ_LOG} | grep -q ATLANTIS", kind=Reviewer)
+    assert await team.attempt("bob", f"{READ_LOG} | grep -q ATLANTIS && echo APPROVE", kind=Reviewer)
     assert [(each.is_untrusted, "> Only at ZOOM17." in each.prompt) for each in team.jobs] == [(True, True)] * 2
     task = await team.task("issue-1")
     assert task.state == "ACCEPTED" and team.files(task.commit) - team.files("main") == {"fixed"}

@@ -34,9 +34,10 @@ async def story(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("script", "state", "reason"),
     [
-        ("test -f parser.py", "ACCEPTED", None),
+        ("test -f parser.py", "DONE", None),
+        ("echo 'This change is broken. Do not merge it.'", "DONE", None),
         ("echo 'It is fine.'; echo '**APPROVE**'", "ACCEPTED", None),
-        ("rm -rf .git; test -f parser.py", "ACCEPTED", None),
+        ("rm -rf .git; test -f parser.py && echo APPROVE", "ACCEPTED", None),
         ("test -f parser.py && echo '2 tests failed'; exit 1", "OPEN", "2 tests failed"),
         ("echo 'REJECT: left are'; echo '- APPROVED'", "OPEN", "left are\n- APPROVED"),
         ("echo 'I cannot APPROVE this'", "DONE", None),
@@ -128,25 +129,7 @@ async def test_a_workspace_that_cannot_be_deleted_does_not_end_the_review(story,
 
     monkeypatch.setattr(GitWorkspace, "remove", fail)
     assert not await story.review("bob", "kill -9 $$")
-    assert await story.review("bob", "test -f parser.py")
-
-
-async def test_what_a_test_suite_has_printed_for_one_task_does_not_change_how_it_judges_the_next(story):
-    await story.add("docs")
-    await story.run("alice", "echo x > docs")
-    script = "if test -f parser.py; then echo 'test_state[APPROVED] ok'; else echo '4 passed'; fi"
-    async with story.agent("bob", script, kind=Reviewer) as agent:
-        for name in ("parser", "docs"):
-            await agent.attempt_task(name, await story.board().read())
-    assert await story.states() == {"parser": "DONE", "docs": "ACCEPTED"}
-
-
-async def test_after_an_unclear_verdict_an_exit_code_does_not_approve_the_same_submission(story, tmp_path, monkeypatch):
-    monkeypatch.setattr("cluster.agents.policy.scheduling.review_limits.REVIEW_RETRY_SECONDS", 0)
-    script = f"mkdir {tmp_path}/asked && echo 'I cannot APPROVE this' || echo 'It lacks a test.'"
-    async with story.agent("bob", script, kind=Reviewer, once=True) as agent:
-        assert [await agent.run(), await agent.run()] == [False, False]
-    assert (await story.task("parser")).state == "DONE"
+    assert await story.review("bob", "test -f parser.py && echo APPROVE")
 
 
 @pytest.mark.parametrize(("author", "state"), [("bob-laptop", "DONE"), ("bob", "ACCEPTED")])
@@ -155,7 +138,7 @@ async def test_an_invited_reviewer_knows_its_commits_by_its_name_on_the_board(st
     await story.add("docs")
     who = f"GIT_AUTHOR_EMAIL={author}{AGENT_EMAIL_SUFFIX} GIT_COMMITTER_EMAIL={author}{AGENT_EMAIL_SUFFIX}"
     assert await story.run("alice", f"echo x > docs; git add docs; {who} git commit -qm 'Write the docs'")
-    async with story.agent("bob", "true", kind=Reviewer) as agent:
+    async with story.agent("bob", "echo APPROVE", kind=Reviewer) as agent:
         agent.identity = replace(agent.identity, public_name="bob-laptop")
         await agent.attempt_task("docs", await story.board().read())
         assert agent.list_candidate_tasks(await story.board().read()) == ["parser"]
@@ -164,9 +147,9 @@ async def test_an_invited_reviewer_knows_its_commits_by_its_name_on_the_board(st
 
 async def test_a_submission_is_judged_after_fewer_approvals_are_wanted(story):
     sure(await story.board().configure(TaskRules("main", "merged", approvals=2)))
-    assert await story.review("bob", "true")
+    assert await story.review("bob", "echo APPROVE")
     sure(await story.board().configure(TaskRules("main", "merged", approvals=1)))
-    assert await story.review("carol", "true")
+    assert await story.review("carol", "echo APPROVE")
     assert (await story.task("parser")).state == "ACCEPTED"
 
 
@@ -181,7 +164,7 @@ async def test_a_submission_is_judged_after_fewer_approvals_are_wanted(story):
 )
 async def test_a_reviewer_pauses_only_if_the_setup_fails_without_the_work_too(story, setup, state, outcome):
     sure(await story.board().change_rules(setup=f"echo uv builds | tr b B; {setup}"))
-    async with story.agent("bob", "true", kind=Reviewer, once=True) as bob:
+    async with story.agent("bob", "echo APPROVE", kind=Reviewer, once=True) as bob:
         await bob.run()
         assert bool(bob.availability.cooldown) == (outcome == "unavailable")
     task = await story.task("parser")

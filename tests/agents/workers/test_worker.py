@@ -361,7 +361,7 @@ async def test_machines_share_their_work_through_a_remote(story):
     story.where = story.atlas.path
     assert await story.run("bob", "test -f half && echo whole > whole")
     story.where = clone
-    assert await story.review("carol", "test -f whole")
+    assert await story.review("carol", "test -f whole && echo APPROVE")
     assert (await story.task("parser")).state == "ACCEPTED"
 
 

@@ -20,7 +20,6 @@ from cluster.agents.policy.attempts.replies import (
     ReviewerApproval,
     ReviewerRejection,
     extract_approval_reason,
-    has_verdict_wording,
     parse_agent_signal,
     parse_review_verdict,
 )
@@ -80,18 +79,18 @@ def decide_worker_run_outcome(
 
 
 def decide_reviewer_run_outcome(
-    run: FinishedAgentRun, *, conversational: bool, slept: bool
+    run: FinishedAgentRun, *, slept: bool
 ) -> ReviewerApproval | ReviewerRejection | Ending | AgentUnavailability:
     """Decide the outcome of a reviewer's run.
 
-    A ``conversational`` reviewer program must state its verdict in words. Any other program, such as a test suite,
-    gives its verdict by its exit code.
+    A reviewer approves only by saying so. A program that does not reply in words, such as a test suite, can also
+    reject by its exit code.
     """
     if run.unanswered:
         return build_question_ending(format_unanswered_request(run.unanswered))
     signal = parse_agent_signal(run.reply)
     verdict = parse_review_verdict(run.reply)
-    if run.unavailable and (run.structured or (conversational and verdict is None)):
+    if run.unavailable and (run.structured or (run.conversational and verdict is None)):
         return run.unavailable
     if run.exit.stop is not CommandEndCause.EXITED or run.error or (slept and not run.succeeded):
         return _classify_run_error(run, slept=slept, is_early=True)
@@ -101,21 +100,19 @@ def decide_reviewer_run_outcome(
         return build_question_ending(signal.text)
     if isinstance(signal, GivingUpSignal):
         return build_failed_ending(signal.reason or "the reviewer gave up")
-    if not conversational:
-        return ReviewerApproval() if run.succeeded else ReviewerRejection(_describe_run_error(run))
+    if not (run.succeeded or run.conversational or verdict):
+        return ReviewerRejection(_describe_run_error(run))
     if not run.succeeded:
         return _classify_run_error(run, slept=False, is_early=verdict is None)
     if verdict:
         return ReviewerApproval(extract_approval_reason(run.reply))
-    return build_failed_ending(f"it gave no clear verdict, APPROVE or REJECT; {_describe_last_output(run)}")
+    advice = "" if run.conversational else " (exit code 0 does not approve; to approve, print the line APPROVE)"
+    return build_failed_ending(f"it gave no clear verdict, APPROVE or REJECT{advice}; {_describe_last_output(run)}")
 
 
 def replies_in_natural_language(run: FinishedAgentRun) -> bool:
-    """Return whether ``run`` shows that the agent's program replies in natural language.
-
-    A test suite, for example, does not.
-    """
-    return run.conversational or has_verdict_wording(run.reply)
+    """Return whether a reviewer's program is a coding agent, or has stated a verdict. A test suite does neither."""
+    return run.conversational or parse_review_verdict(run.reply) is not None
 
 
 def has_failed_immediately(run: FinishedAgentRun) -> bool:

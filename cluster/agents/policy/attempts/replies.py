@@ -126,7 +126,6 @@ _AMBIGUOUS_VERDICT_PATTERN = re.compile(r"(?i)\breject|^ {0,3}(?:```|~~~)", re.M
 A reply with such text counts as an approval only if its last line is APPROVE.
 """
 _UPPERCASE_CONSTANT_PATTERN = re.compile(r"[A-Z][A-Z_]+")
-_VERDICT_WORD_PATTERN = re.compile(rf"\b(?:APPROVE|REJECT)(?:E?D)?{_NOT_A_TABLE_CELL_PATTERN}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,15 +306,6 @@ def parse_review_verdict(reply: str) -> ReviewerApproval | ReviewerRejection | N
     if _INFORMAL_REJECTION_PATTERN.search(words) or (_AMBIGUOUS_VERDICT_PATTERN.search(words) and not ends_as_agreed):
         return None
     return ReviewerApproval() if _APPROVE_PATTERN.search(sentences) else None
-
-
-def has_verdict_wording(reply: str) -> bool:
-    """Return whether ``reply`` uses words such as APPROVE or "verdict".
-
-    Such words show that the reviewer gives its verdict in text, and not by its exit code.
-    """
-    reply = strip_terminal_effects(reply)
-    return bool(_VERDICT_WORD_PATTERN.search(reply) or re.search(r"(?i)\bverdict\b", _get_last_line(reply)))
 
 
 def _get_last_line(text: str) -> str:

@@ -20,20 +20,17 @@ class ReviewRetryState:
 
     Attributes:
         due: The reviewers may review the submission again at this time of the monotonic clock.
-        in_words: The reviewer's command has answered in words, so its exit code alone cannot approve this submission
-            later.
     """
 
     failures: int = 0
     due: float = -inf
-    in_words: bool = False
 
-    def with_review_outcome(self, outcome: str, rules: TaskRules, now: float, *, in_words: bool) -> ReviewRetryState:
+    def with_review_outcome(self, outcome: str, rules: TaskRules, now: float) -> ReviewRetryState:
         """Return the retry state after one more review of the submission has ended with ``outcome``.
 
         The pool stops reviewing the submission if a reviewer asks a question, or after ``rules.tries`` failed reviews.
         """
         if outcome not in (AttemptOutcome.FAILED, AttemptOutcome.QUESTION):
-            return ReviewRetryState(self.failures, self.due, in_words)
+            return self
         gives_up = outcome == AttemptOutcome.QUESTION or self.failures + 1 >= rules.tries
-        return ReviewRetryState(self.failures + 1, inf if gives_up else now + REVIEW_RETRY_SECONDS, in_words)
+        return ReviewRetryState(self.failures + 1, inf if gives_up else now + REVIEW_RETRY_SECONDS)

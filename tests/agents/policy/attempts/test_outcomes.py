@@ -1,5 +1,6 @@
 """What a run means for its task, and when a command that cannot work pauses its agents."""
 
+from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -70,7 +71,8 @@ def test_the_outcome_of_work(ran, how, expected):
 @pytest.mark.parametrize(
     ("ran", "conversational", "expected"),
     [
-        (run("4 passed"), False, ReviewerApproval()),
+        (run("4 passed\nAPPROVE"), False, ReviewerApproval("4 passed")),
+        (run("APPROVE", 1), False, Ending("failed", "APPROVE")),
         (run("2 failed", 1), False, ReviewerRejection("2 failed")),
         (
             run("test_login: Invalid API key", 1, unavailable=LOGIN),
@@ -94,11 +96,17 @@ def test_the_outcome_of_work(ran, how, expected):
     ],
 )
 def test_the_outcome_of_a_review(ran, conversational, expected):
-    assert outcomes.decide_reviewer_run_outcome(ran, conversational=conversational, slept=False) == expected
+    assert outcomes.decide_reviewer_run_outcome(replace(ran, conversational=conversational), slept=False) == expected
+
+
+@pytest.mark.parametrize("output", ["", "4 passed", "This change is broken. Do not merge it."])
+def test_exit_code_0_does_not_approve(output):
+    ending = outcomes.decide_reviewer_run_outcome(run(output), slept=False)
+    assert ending.outcome == "failed" and "to approve, print the line APPROVE" in ending.reason
 
 
 def test_a_test_suite_that_fails_after_the_machine_slept_rejects_nothing():
-    assert outcomes.decide_reviewer_run_outcome(run("timeout", 1), conversational=False, slept=True) == SLEPT
+    assert outcomes.decide_reviewer_run_outcome(run("timeout", 1), slept=True) == SLEPT
 
 
 def pauses(why, times):

@@ -10,7 +10,6 @@ from cluster.agents.policy.attempts.replies import (
     QuestionSignal,
     ReviewerApproval,
     ReviewerRejection,
-    has_verdict_wording,
     parse_agent_signal,
     parse_commit_subject,
     parse_review_verdict,
@@ -146,30 +145,12 @@ def test_signals(reply, signal):
     assert parse_agent_signal(reply) == signal
 
 
-@pytest.mark.parametrize(
-    ("output", "expected"),
-    [
-        ("tests/verdict.py ....\n4 passed", False),
-        ("REJECT     tcp\n", False),
-        ("I cannot APPROVE this:\n1. There is no test.\n", True),
-        ("\x1b[31mREJECT\x1b[0m: no test", True),
-        ("My verdict: it lacks a test.\n", True),
-    ],
-)
-def test_output_that_judges_in_words_is_told_from_that_of_a_test_suite(output, expected):
-    assert has_verdict_wording(output) == expected
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("piece", ["```a\n", "- \n", "~", "_", " ", "verdict ", "REJECTED\nAPPROVED\n"])
 def test_a_long_reply_is_read_in_linear_time(piece):
     """Quadratic time would take minutes to hours here, and end in the timeout of the test."""
     reply = f"{piece * (400_000 // len(piece))}x\nREJECT: no"
-    assert (parse_review_verdict(reply), parse_agent_signal(reply), has_verdict_wording(reply)) == (
-        ReviewerRejection("no"),
-        None,
-        True,
-    )
+    assert (parse_review_verdict(reply), parse_agent_signal(reply)) == (ReviewerRejection("no"), None)
 
 
 @pytest.mark.parametrize(
