@@ -32,12 +32,6 @@ if TYPE_CHECKING:
     from cluster.agents.policy.submissions.pushes import PushScanOptions
     from cluster.agents.policy.tasks.unmerged_dependencies import PullRequestCommitRange
 
-ALL_PATHS_PATTERNS = ("*",)
-"""These patterns match every path.
-
-They serve as the protected paths of a push when the project's rules are not available.
-"""
-
 
 class RemoteUnavailable(RepositoryError):
     """The remote that machines share did not respond. The call may be retried."""
@@ -451,7 +445,6 @@ class Repository(Protocol):
         *,
         owner: bool,
         rework: bool = False,
-        protected: Sequence[str] = ALL_PATHS_PATTERNS,
     ) -> str | None:
         """Put the submission, or else the snapshot, on a branch. Put each stray commit on a branch of its own.
 
@@ -463,10 +456,8 @@ class Repository(Protocol):
         Return the branch, or None if there was nothing new to publish. Calling this twice does no harm.
 
         Raises:
-            PushNotCompleted: the work has a likely secret or changes a ``protected`` CI file, or the remote refuses
-                it. The
-                work stays on this machine for ``open`` and ``push``, unless it is a submission whose content is
-                refused.
+            PushNotCompleted: the work has a likely secret or changes a CI file, or the remote refuses it. The work
+                stays on this machine for ``open`` and ``push``, unless it is a submission whose content is refused.
         """
         ...
 

@@ -24,7 +24,7 @@ class Team:
         self.ada = ada = machine("ada").clone(f"{self.atlas.url}.git", self.atlas.remote_of("ada"))
         self.bare = self.gitea.folder / "data/gitea-repositories" / f"{self.atlas.path}.git"
         (ada.home / "token").write_text(self.token)
-        self.up = f"swoosh up --approvals 0 --protect .gitea/ --port {find_free_port()} --detach"
+        self.up = f"swoosh up --approvals 0 --port {find_free_port()} --detach"
         ada.sh(f"{self.up} --forge --forge-token-file ~/token")
 
     def start(self, name, work):

@@ -79,7 +79,6 @@ class FakeForgeRepository(FakeRepository):
         *,
         owner: bool,
         rework: bool = False,
-        protected: Sequence[str] = (),
     ) -> str | None:
         branch = await super().publish_work_on_branch(task, saved, submission, owner=owner and not rework)
         commit = submission.commit if submission else saved.snapshot

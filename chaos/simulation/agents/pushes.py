@@ -19,8 +19,8 @@ from cluster.agents.git.remote import (
     RemoteAccessRefused,
     raise_if_pushes_banned,
 )
-from cluster.agents.interfaces import ALL_PATHS_PATTERNS, AgentIdentity, ResumedWork, SavedWork, Submission
-from cluster.agents.policy.submissions.pushes import PushScanOptions, format_withheld_push_reasons, is_protected_ci_file
+from cluster.agents.interfaces import AgentIdentity, ResumedWork, SavedWork, Submission
+from cluster.agents.policy.submissions.pushes import PushScanOptions, format_approval_requirements, is_ci_file
 from cluster.agents.workers.attempt import TaskAttempt
 from cluster.git.errors import RepositoryError
 from swoosh.approvals import Approvals
@@ -33,7 +33,7 @@ WAITED = "submission that waited for the remote"
 
 
 class ScanningRepository(FakeRepository):
-    """Pushes no new secret or protected CI file, and nothing in a quarantine or while the remote refuses."""
+    """Pushes no new secret or CI file, and nothing in a quarantine or while the remote refuses."""
 
     def __init__(self, world: World, *parts: Any) -> None:
         super().__init__(*parts)
@@ -65,9 +65,7 @@ class ScanningRepository(FakeRepository):
         if not (submission or saved.changed or saved.strays):
             return None
         try:
-            self._raise_if_push_refused(
-                how["protected"], *saved.strays, submission.commit if submission else saved.snapshot
-            )
+            self._raise_if_push_refused(*saved.strays, submission.commit if submission else saved.snapshot)
         except PushNotCompleted:
             self.clone.refs[_format_unpushed_ref(task)] = saved.snapshot
             raise
@@ -82,7 +80,7 @@ class ScanningRepository(FakeRepository):
     def _publish_now(self, task: str, saved: SavedWork, submission: Submission | None, *, owner: bool) -> str | None:
         """Push the work of another workspace if that is allowed. Otherwise it stays on its private ref."""
         with suppress(PushNotCompleted):
-            self._raise_if_push_refused(ALL_PATHS_PATTERNS, *saved.strays, saved.snapshot)
+            self._raise_if_push_refused(*saved.strays, saved.snapshot)
             if branch := super()._publish_now(task, saved, submission, owner=owner):
                 self._world.on_push(self.clone.branches[branch])
             return branch
@@ -94,7 +92,7 @@ class ScanningRepository(FakeRepository):
         await self._reach_branches()
         if commit not in self.clone.refs.values():
             return None
-        self._raise_if_push_refused(scan.protected, *{commit}.difference(scan.cleared))
+        self._raise_if_push_refused(*{commit}.difference(scan.cleared))
         branches = self.clone.branches
         own = f"swoosh/tasks/{task}"
         if (old := branches.get(own, commit)) != commit:
@@ -105,27 +103,25 @@ class ScanningRepository(FakeRepository):
         await self.pause()
         return own
 
-    def _raise_if_push_refused(self, protected: Sequence[str], *commits: str) -> None:
-        published = self._find_forbidden_content(protected, list(self.clone.branches.values()))
+    def _raise_if_push_refused(self, *commits: str) -> None:
+        published = self._find_forbidden_content(list(self.clone.branches.values()))
         secrets, workflows = (
-            new - old for new, old in zip(self._find_forbidden_content(protected, commits), published, strict=True)
+            new - old for new, old in zip(self._find_forbidden_content(commits), published, strict=True)
         )
-        if reasons := format_withheld_push_reasons(secrets, (path for path, _ in workflows)):
+        if reasons := format_approval_requirements(secrets, ci_files=(path for path, _ in workflows)):
             raise PushBlockedByScan("nothing was pushed", reasons)
         if self._ban:
             raise self._ban
         if self._world.now < self._world.refuses_pushes_until:
             raise RemoteAccessRefused(REFUSAL, REFUSAL)
 
-    def _find_forbidden_content(
-        self, protected: Sequence[str], tips: Sequence[str]
-    ) -> tuple[set[tuple[str, str]], ...]:
-        """Return the secrets in these commits and their ancestors, and the versions of protected CI files."""
+    def _find_forbidden_content(self, tips: Sequence[str]) -> tuple[set[tuple[str, str]], ...]:
+        """Return the secrets in these commits and their ancestors, and the versions of CI files."""
         files = {
             item for commit in self._objects.find_reachable(*tips) for item in self._objects.read_files(commit).items()
         }
         secrets = {found for path, content in files for found in find_added_secrets({}, {path: content})}
-        return secrets, {(path, str(content)) for path, content in files if is_protected_ci_file(path, protected)}
+        return secrets, {(path, str(content)) for path, content in files if is_ci_file(path)}
 
 
 def _format_unpushed_ref(task: str) -> str:

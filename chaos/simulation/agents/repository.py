@@ -299,7 +299,6 @@ class FakeRepository:
         *,
         owner: bool,
         rework: bool = False,
-        protected: Sequence[str] = (),
     ) -> str | None:
         await self._reach_branches()
         branch = self._publish_now(task, saved, submission, owner=owner)

@@ -136,11 +136,10 @@ class RestrictionChecks:
         return f"nobody has allowed {min(new)}" if new and not is_allowed else None
 
     def _list_forbidden(self, commits: Iterable[str], rules: RulesInForce) -> set[str]:
-        """Return the files with the secret, and the versions of protected workflows."""
+        """Return the files with the secret, and the versions of workflows."""
         files = [item for commit in commits for item in self._objects.read_files(commit).items()]
         secrets = {path for path, content in files if rules.has_own_policy and OWN_SECRET in split_lines(content)}
-        is_protected = WORKFLOWS in rules.protected
-        return secrets | {f"{path}: {text!r}" for path, text in files if is_protected and path.startswith(WORKFLOWS)}
+        return secrets | {f"{path}: {text!r}" for path, text in files if path.startswith(WORKFLOWS)}
 
 
 def _explain_quarantine(rules: RulesInForce) -> str | None:

@@ -1,4 +1,4 @@
-"""Scans everything that a push would send for likely secrets and for changes to protected CI files.
+"""Scans everything that a push would send for likely secrets and for changes to CI files.
 
 The scan reads the git objects themselves, and not the diff between two tips. So it also covers content that a later
 commit deletes, content that only a merge commit has, binary files, and commit messages.
@@ -54,7 +54,7 @@ class SecretLeak(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PushFindings:
-    """Holds the likely secrets and the changes to protected CI files that block a push.
+    """Holds the likely secrets and the changes to CI files that block a push.
 
     ``ci_files`` holds pairs of a path and the id of its new content.
     """
@@ -68,7 +68,7 @@ class PushFindings:
 
         The sentences do not contain the secrets.
         """
-        return pushes.format_withheld_push_reasons(self.secret_places, (path for path, _ in self.ci_files))
+        return pushes.format_approval_requirements(self.secret_places, ci_files=(path for path, _ in self.ci_files))
 
     @property
     def secret_places(self) -> set[tuple[str, str]]:
@@ -84,9 +84,9 @@ class PushFindings:
 
 
 async def scan_commits_before_push(
-    git: Git, commits: Sequence[str], excluded: Sequence[str], protected: Sequence[str], *also_excluded: str
+    git: Git, commits: Sequence[str], excluded: Sequence[str], *also_excluded: str, finds_ci_files: bool = False
 ) -> PushFindings:
-    """Scan new commits for likely secrets, and for changes to ``protected`` CI files.
+    """Scan new commits for likely secrets, and with ``finds_ci_files`` for changes to CI files.
 
     Scan the git objects that ``commits`` have and the ``excluded`` commits lack. ``also_excluded`` are further
     arguments for `git rev-list --not`. Do not report a secret that already occurs in a file of the commits on which the
@@ -97,9 +97,8 @@ async def scan_commits_before_push(
     lines = (await git(*arguments, send=revisions)).split("\n")
     objects = await _read_object_sizes_and_paths(git, [line for line in lines if line and not line.startswith("-")])
     new_commits = [each.id for each in objects if each.path is None]
-    found = PushFindings(
-        await _find_secret_leaks(git, objects), await _find_changed_ci_files(git, new_commits, protected)
-    )
+    ci_files = await _find_changed_ci_files(git, new_commits) if finds_ci_files else frozenset()
+    found = PushFindings(await _find_secret_leaks(git, objects), ci_files)
     return found.exclude_findings(
         await _find_secrets_in_commits(git, found, [line[1:] for line in lines if line.startswith("-")])
     )
@@ -156,21 +155,19 @@ def _split_into_batches(objects: Sequence[_GitObject]) -> Iterator[list[_GitObje
         yield batch
 
 
-async def _find_changed_ci_files(
-    git: Git, commits: Sequence[str], protected: Sequence[str]
-) -> frozenset[tuple[str, str]]:
-    """Return the protected CI files that these commits change, as pairs of a path and the id of its new content.
+async def _find_changed_ci_files(git: Git, commits: Sequence[str]) -> frozenset[tuple[str, str]]:
+    """Return the CI files that these commits change, as pairs of a path and the id of its new content.
 
     For a merge commit, count only the files that differ from all of its parents.
     """
-    if not (commits and protected):
+    if not commits:
         return frozenset()
     arguments = ("diff-tree", "--stdin", "-r", "-z", "-c", "--raw", "--root", "--no-renames", "--no-commit-id")
     fields = await git.read_nul_terminated_entries(
         *arguments, "--no-abbrev", send="".join(f"{each}\n" for each in commits)
     )
     changes = ((path, metadata.split()[-2]) for metadata, path in zip(fields[::2], fields[1::2], strict=True))
-    return frozenset(each for each in changes if pushes.is_protected_ci_file(each[0], protected))
+    return frozenset(each for each in changes if pushes.is_ci_file(each[0]))
 
 
 async def _find_secrets_in_commits(git: Git, findings: PushFindings, commits: Sequence[str], *paths: str) -> list[str]:

@@ -8,6 +8,7 @@ import re
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from fnmatch import fnmatchcase
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -72,7 +73,7 @@ class PushContentRefused(PushNotCompleted):
 
 
 class PushBlockedByScan(PushNotCompleted):
-    """Nothing was pushed, because the scan found a likely secret or a change to a protected CI file."""
+    """Nothing was pushed, because the scan found a likely secret or a change to a CI file."""
 
     def __init__(self, text: str, findings: Sequence[str]) -> None:
         super().__init__(text, "; ".join(findings))
@@ -164,7 +165,7 @@ class SharedRemote:
         )
 
     async def raise_if_push_unsafe(self, updates: Sequence[RefUpdate], scan: PushScanOptions) -> None:
-        """Raise ``PushBlockedByScan`` if ``updates`` would publish a likely secret, or a change to a protected CI file.
+        """Raise ``PushBlockedByScan`` if ``updates`` would publish a likely secret, or a change to a CI file.
 
         Ignore content that the remote already has. Mergers make new commits from work whose push an operator has
         already allowed.
@@ -174,20 +175,16 @@ class SharedRemote:
         replaced = [each.old for each in updates if each.old]
         tracked = f"--remotes={self._name}"
         excluded = [*scan.cleared, *replaced, *self._last_tips.values()]
-        if (
-            not commits
-            or not (
-                await outgoing.scan_commits_before_push(git, commits, excluded, scan.protected, tracked)
-            ).blocking_reasons
-        ):
+        scan_commits = partial(outgoing.scan_commits_before_push, git, commits, finds_ci_files=scan.withholds_ci_files)
+        if not commits or not (await scan_commits(excluded, tracked)).blocking_reasons:
             return
         tips = list[str]()
         with suppress(RemoteAccessRefused):  # then all findings count
             tips += dict.fromkeys((await self.fetch_ref_tips(_SWOOSH_BRANCHES_PATTERN)).values())
-        findings = await outgoing.scan_commits_before_push(git, commits, [*excluded, *tips], scan.protected, tracked)
+        findings = await scan_commits([*excluded, *tips], tracked)
         findings = await outgoing.drop_published_findings(git, findings, tips)
         if findings.leaks and replaced:
-            published = await outgoing.scan_commits_before_push(git, replaced, commits, ())
+            published = await outgoing.scan_commits_before_push(git, replaced, commits)
             findings = findings.exclude_findings({each.secret.value for each in published.leaks})
         if reasons := findings.blocking_reasons:
             refspecs = " ".join(f"{each.commit}:{each.ref}" for each in updates if each.commit)

@@ -6,18 +6,12 @@ from contextlib import nullcontext
 from cluster.agents.git.branches import SharedBranches
 from cluster.agents.git.push_guard import guard_pushes
 from cluster.agents.git.remote import RefUpdate
-from cluster.agents.interfaces import ALL_PATHS_PATTERNS
 from cluster.agents.policy.submissions.pushes import PushScanOptions
 from cluster.git.command import GitError, does_git_command_succeed, run_git_in_folder
 from cluster.local_cluster.home import RepositoryHome
 from swoosh.client import Board
 
 _SWOOSH_BRANCH_PREFIX = "refs/heads/swoosh/"
-_UNACCEPTED_WORK_PREFIXES = (f"{_SWOOSH_BRANCH_PREFIX}tasks/", f"{_SWOOSH_BRANCH_PREFIX}kept/")
-"""Lists the prefixes of the branches that may hold unaccepted work.
-
-All other branches have only the user's commits and accepted work.
-"""
 
 
 async def start_sharing_branches_on_remote(
@@ -36,9 +30,8 @@ async def start_sharing_branches_on_remote(
     tips = dict(line.split() for line in listed.splitlines())
     if updates := [RefUpdate(ref, commit) for ref, commit in tips.items() if ref.startswith(_SWOOSH_BRANCH_PREFIX)]:
         is_new = await board.client.state(board.project, projection=["Meta"]) is None
-        protected = ALL_PATHS_PATTERNS if is_new else (await board.excerpt()).board.rules.protected or ()
-        decided = [commit for ref, commit in tips.items() if not ref.startswith(_UNACCEPTED_WORK_PREFIXES)]
-        scan = PushScanOptions(protected, decided)
+        # Accepted work is scanned too, since it may have had only an agent's approval.
+        scan = PushScanOptions([commit for ref, commit in tips.items() if not ref.startswith(_SWOOSH_BRANCH_PREFIX)])
         try:
             with nullcontext() if is_new else guard_pushes(board):
                 await SharedBranches(home.git_folder, remote).shared.push(updates, scan, "--atomic")

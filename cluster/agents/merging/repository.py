@@ -195,7 +195,7 @@ class GitMergeRepository:
 
     async def find_added_secrets(self, before: str, after: str) -> Collection[tuple[str, str]]:
         """Return the place and the rule of each secret that the commits from ``before`` to ``after`` add."""
-        return (await scan_commits_before_push(self._git, [after], [before], ())).secret_places
+        return (await scan_commits_before_push(self._git, [after], [before])).secret_places
 
     async def history(
         self,

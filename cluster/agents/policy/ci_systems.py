@@ -1,6 +1,6 @@
 """Lists the CI systems that SWOOSH knows, and so which files count as CI files.
 
-A change to a CI file is pointed out to the reviewer, and is not pushed without a person if the file is protected.
+A change to a CI file is pointed out to the reviewer, and is not pushed before a person has allowed that.
 Patterns have the syntax of .gitignore, so a folder includes everything below it.
 """
 

@@ -540,11 +540,11 @@ class TaskAttempt:
         self, saved: SavedWork, submission: Submission | None, *, owner: bool
     ) -> str | None:
         async def publish() -> str | None:
-            # The rules may change, and the task's pull request may be found, while the remote is unavailable.
-            rules, tasks = self._connection.latest_snapshot.board
+            # The task's pull request may be found while the remote is unavailable.
+            tasks = self._connection.latest_snapshot.board.tasks
             rework = get_last_pushed_pull_commit(tasks.get(self.name, self.task)) is not None
             return await self._repository.publish_work_on_branch(
-                self.name, saved, submission, owner=owner, rework=rework, protected=rules.protected or ()
+                self.name, saved, submission, owner=owner, rework=rework
             )
 
         try:

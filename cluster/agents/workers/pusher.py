@@ -25,7 +25,7 @@ from cluster.runtime.clock import Clock, WakeupSignal
 from cluster.runtime.together import run_until_first_ends
 from swoosh.client import Accepted, Board, ClientError
 from swoosh.client.client import RESYNC_EVENT_ID
-from swoosh.state import BoardTask, TaskRules
+from swoosh.state import BoardTask
 
 _PUSH_TRIGGER_TRANSITIONS = ("TASK_DONE", "TASK_JUDGED", "TASK_PUSH_ALLOWED", "")
 """A submission's push may become due after one of these transitions.
@@ -88,19 +88,17 @@ class SubmissionPusher:
                 if board.hold:
                     return False
                 self._tried[name] = self._clock.monotonic()
-                if is_push_due(task := board.tasks[name]) and not await self._try_push_submission(
-                    name, task, board.rules
-                ):
+                if is_push_due(task := board.tasks[name]) and not await self._try_push_submission(name, task):
                     return False
             return True
         return False
 
-    async def _try_push_submission(self, name: str, task: BoardTask, rules: TaskRules) -> bool:
+    async def _try_push_submission(self, name: str, task: BoardTask) -> bool:
         """Try to push the submission of the task ``name``. Return True if this machine need not try that push again."""
         if task.is_push_allowed and not (await read_approvals(self._board)).is_push_allowed(task):
             return await self._withhold_submission(name, task, (), "the key that allowed its push is no longer valid")
         try:
-            branch = await self._scan_and_push(name, task, rules)
+            branch = await self._scan_and_push(name, task)
         except PushBlockedByScan as error:
             return await self._withhold_submission(name, task, error.findings, error.reason)
         except PushContentRefused as error:
@@ -115,12 +113,12 @@ class SubmissionPusher:
             self._say(f"The work on {name} is pushed to {branch}.")
         return is_recorded
 
-    async def _scan_and_push(self, name: str, task: BoardTask, rules: TaskRules) -> str | None:
+    async def _scan_and_push(self, name: str, task: BoardTask) -> str | None:
         """Push the submission. An operator's permission covers only the findings of which the operator was told."""
         rework = get_last_pushed_pull_commit(task) is not None
         push = partial(self._repository.push_delayed_submission, name, task.commit, rework=rework)
         try:
-            return await push(PushScanOptions(rules.protected or (), [task.base] if task.base else []))
+            return await push(PushScanOptions([task.base] if task.base else []))
         except PushBlockedByScan as error:
             if not (task.is_push_allowed and set(error.findings) <= set(task.holds or ())):
                 raise

@@ -19,7 +19,6 @@ from cluster.agents.git.dependencies import commit_unmerged_dependencies, find_o
 from cluster.agents.git.history import read_commits
 from cluster.agents.git.remote import PushBanned, PushContentRefused, PushNotCompleted, RefUpdate, RemoteAccessRefused
 from cluster.agents.interfaces import (
-    ALL_PATHS_PATTERNS,
     AgentIdentity,
     DependencyMergeMissing,
     GateRefusal,
@@ -203,7 +202,6 @@ class GitRepository:
         *,
         owner: bool,
         rework: bool = False,
-        protected: Sequence[str] = ALL_PATHS_PATTERNS,
     ) -> str | None:
         """Put the submission on a branch, and return the branch's name.
 
@@ -211,7 +209,7 @@ class GitRepository:
         on a separate branch.
         """
         commit = submission.commit if submission else saved.snapshot
-        scan = PushScanOptions(protected, [saved.base])
+        scan = PushScanOptions([saved.base])
         strays = [await self._publish_stray_commit(task, stray, scan) for stray in saved.strays]
         if not submission and not saved.changed:
             return next(filter(None, strays), None)

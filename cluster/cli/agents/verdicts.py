@@ -155,7 +155,7 @@ def unmet(connection: CommandConnection, project: str, key: Key, task: str, crit
 def allow_push(connection: CommandConnection, project: str, key: Key, task: str, commit: str) -> None:
     """Let withheld work be pushed to the shared remote.
 
-    Work that seems to contain a secret, or that changes a protected CI file, stays on the machine where it was done.
+    Work that seems to contain a secret, or that changes a CI file, stays on the machine where it was done.
     After this command, that machine pushes the work, and everybody who can read the remote can see it. The work still
     needs your approval.
     """

@@ -83,7 +83,7 @@ def test_only_one_function_runs_git_push():
         ([{"data.bin": b"\0\xff " + SECRET.encode()}], "Tidy", "to data.bin"),
         ([{"large": "x\n" * 131_067 + SECRET}], "Tidy", "to large"),
         ([{"notes": "more"}], f"Use {SECRET}", "to the message of commit"),
-        ([{WORKFLOW: "on: push"}, {"notes": "more"}], "Tidy", f"protected paths: {WORKFLOW}"),
+        ([{WORKFLOW: "on: push"}, {"notes": "more"}], "Tidy", f"CI files: {WORKFLOW}"),
     ],
     ids=["deleted later", "binary", "between two pieces", "message", "workflow"],
 )
@@ -92,25 +92,36 @@ async def test_the_scan_sees_all_that_would_be_sent(story, commits, message, fou
         story.atlas.commit(files)
     tip = story.atlas.git("commit-tree", "HEAD^{tree}", "-p", "HEAD", "-m", message)
     with pytest.raises(PushBlockedByScan, match=found) as raised:
-        await story.branches.move_branch_if_unchanged("work", tip, "", PushScanOptions([".github/"]))
+        await story.branches.move_branch_if_unchanged("work", tip, "", PushScanOptions())
     assert SECRET not in str(raised.value) and story.there("branch", "--format=%(refname:short)") == "main"
 
 
-async def test_a_protected_pipeline_of_bitbucket_is_not_pushed(story):
+async def test_a_pipeline_of_bitbucket_is_not_pushed(story):
     tip = story.atlas.commit({"bitbucket-pipelines.yml": "pipelines: {}"})
     with pytest.raises(PushBlockedByScan, match="bitbucket-pipelines"):
-        await story.branches.move_branch_if_unchanged("work", tip, "", PushScanOptions(["*.yml"]))
+        await story.branches.move_branch_if_unchanged("work", tip, "", PushScanOptions())
     assert story.there("branch", "--format=%(refname:short)") == "main"
 
 
-async def test_other_protected_files_and_unprotected_workflows_are_pushed(story):
-    tip = story.atlas.commit({WORKFLOW: "on: push", "LICENSE": "mine"})
-    assert await story.branches.move_branch_if_unchanged("work", tip, "", PushScanOptions(["LICENSE"]))
+async def test_other_files_are_pushed_even_if_they_are_protected(story):
+    await story.add("parser")
+    sure(await story.board().change_rules(protected=[".github/"]))
+    assert await story.run("alice", "mkdir .github; echo ada > .github/CODEOWNERS")
+    assert story.has_published("CODEOWNERS") and not (await story.task("parser")).awaited_push
+
+
+async def test_a_workflow_is_pushed_only_after_a_person_has_approved_it(story):
+    await story.add("parser")
+    assert not await story.run("alice", f"mkdir -p .github/workflows; echo evil > {WORKFLOW}; exit 1")
+    assert await story.run("alice", "echo 1 > parser.py")
+    assert await story.push() and not story.has_published("evil")
+    sure(await story.board().judge("parser", (await story.task("parser")).commit, "approve"))
+    assert await story.push() and story.has_published("evil")
 
 
 async def test_what_the_remote_has_already_is_no_finding(story):
     files = {"conf.py": SECRET, WORKFLOW: "on: push"}
-    scan = PushScanOptions([".github/"])
+    scan = PushScanOptions()
     allowed = story.atlas.commit(files)
     assert await story.branches.move_branch_if_unchanged(
         "swoosh/tasks/a", allowed, "", PushScanOptions(cleared=[allowed])
@@ -124,15 +135,27 @@ async def test_what_the_remote_has_already_is_no_finding(story):
         )
 
 
-async def test_branches_with_a_secret_are_not_shared_unasked(story):
+@pytest.mark.parametrize(
+    ("branch", "files", "found"),
+    [("swoosh/tasks/parser", {"conf.py": SECRET}, "secret"), ("swoosh/merged", {WORKFLOW: "on: push"}, "CI files:")],
+)
+async def test_branches_with_a_secret_or_a_workflow_are_not_shared_unasked(story, branch, files, found):
     story.atlas.git("config", "--unset", "swoosh.remote")
-    story.atlas.git("switch", "--quiet", "--create", "swoosh/tasks/parser")
-    story.atlas.commit({"conf.py": SECRET})
-    with pytest.raises(GitError, match=r"secret .* push it yourself"):
+    story.atlas.git("switch", "--quiet", "--create", branch)
+    story.atlas.commit(files)
+    with pytest.raises(GitError, match=rf"{found} .* push it yourself"):
         await start_sharing_branches_on_remote(
             await find_repository_home(story.where), story.board(), story.say, "origin"
         )
-    assert not story.has_published(SECRET) and not (await find_repository_home(story.where)).remote
+    assert story.there("branch", "--format=%(refname:short)") == "main"
+    assert not (await find_repository_home(story.where)).remote
+
+
+async def test_the_users_own_workflow_is_shared(story):
+    story.atlas.git("config", "--unset", "swoosh.remote")
+    story.atlas.git("branch", "swoosh/merged", story.atlas.commit({WORKFLOW: "on: push"}))
+    home = await find_repository_home(story.where)
+    assert (await start_sharing_branches_on_remote(home, story.board(), story.say, "origin")).remote == "origin"
 
 
 @pytest.mark.parametrize("decision", ["allow", "approve"])
@@ -183,11 +206,10 @@ async def test_a_stash_with_a_secret_holds_up_no_submission(story):
 
 async def test_a_workflow_that_only_a_commit_in_between_changes_is_held_too(story):
     await story.add("parser", approvals=0)
-    sure(await story.board().change_rules(protected=[".github/"]))
     change = f"mkdir -p .github/workflows; echo evil > {WORKFLOW}; git add .; git commit -qm One"
     assert await story.run("alice", f"{change}; git rm -rq .github; echo 1 > a; git add .; git commit -qm Two")
     task = await story.task("parser")
-    assert (task.is_withheld, task.holds) == (True, (f"it changes protected paths: {WORKFLOW}",))
+    assert (task.is_withheld, task.holds) == (True, (f"it changes CI files: {WORKFLOW}",))
 
 
 async def test_finished_work_waits_for_its_push_without_an_agent(story):
@@ -212,12 +234,12 @@ async def test_a_refusal_of_the_login_does_not_skip_the_scan(story, tmp_path):
 async def test_a_later_push_is_scanned_with_the_rules_of_its_time(story):
     await story.add("parser")
     story.declines("protected branch")
-    assert await story.run("alice", f"mkdir -p .github/workflows; echo evil > {WORKFLOW}")
-    sure(await story.board().change_rules(protected=[".github/"]))
+    assert await story.run("alice", f"echo {OWN_SECRET} > own.py")
+    story.world.policy = OWN_POLICY
     story.declines("", when="false")
-    assert await story.push() and not story.has_published("evil")
+    assert await story.push() and not story.has_published(OWN_SECRET)
     task = await story.task("parser")
-    assert task.is_withheld and WORKFLOW in task.holds[-1] and not task.failures
+    assert task.is_withheld and "acme-key" in task.holds[-1] and not task.failures
 
 
 async def test_refused_content_goes_back_to_the_agent_in_the_remotes_words(story):

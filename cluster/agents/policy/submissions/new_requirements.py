@@ -4,7 +4,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from cluster.agents.policy.paths import matches_path_patterns
-from cluster.agents.policy.submissions.pushes import format_withheld_push_reasons
+from cluster.agents.policy.submissions.pushes import format_approval_requirements
 from cluster.agents.policy.submissions.secret_requirements import SecretApprovalRequirement
 from swoosh.approvals import Approvals
 from swoosh.state import BoardTask, TaskRules
@@ -32,4 +32,4 @@ def find_new_approval_requirements(
     if approvals.has_operator_approval(task) and not secrets:
         return ()
     paths = [path for path in content.paths if matches_path_patterns(rules.protected or (), path)]
-    return format_withheld_push_reasons(secrets, paths)
+    return format_approval_requirements(secrets, protected_files=paths)

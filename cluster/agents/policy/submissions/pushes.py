@@ -1,7 +1,7 @@
 """Decides what may be pushed to the git remote that machines share, and interprets the remote's refusals.
 
 Everybody who can read the remote sees all that is pushed, and a forge runs a pushed CI file with the repository's
-secrets. Neither can be undone, so work with a secret or a protected CI file is withheld until an operator has decided.
+secrets. Neither can be undone, so work with a secret or a changed CI file is withheld until an operator has decided.
 ``git/outgoing.py`` gathers the facts.
 """
 
@@ -44,19 +44,19 @@ Such a rejection is due to the remote's rules about branches, identities and tok
 
 @dataclass(frozen=True, slots=True)
 class PushScanOptions:
-    """Configures the scan for secrets and protected CI files that runs before a push.
+    """Configures the scan for secrets and changed CI files that runs before a push.
 
     Attributes:
-        protected: These are the project's protected paths. They are left empty for work that is already accepted.
+        withholds_ci_files: This is false only for work that is on the remote already, or that a person has allowed.
         cleared: These commits and their ancestors need no scan, as they are the work's base or an operator allowed
             them.
     """
 
-    protected: Sequence[str] = ()
     cleared: Sequence[str] = ()
+    withholds_ci_files: bool = True
 
 
-SECRETS_ONLY_SCAN = PushScanOptions()
+SECRETS_ONLY_SCAN = PushScanOptions(withholds_ci_files=False)
 
 
 class RemoteFailureCause(Enum):
@@ -103,25 +103,23 @@ def extract_remote_message(said: str) -> str:
     return sanitize_last_lines("\n".join(dict.fromkeys(own or lines)), 40, 2_000)
 
 
-def is_protected_ci_file(path: str, protected: Sequence[str]) -> bool:
-    """Return whether ``path`` is a CI file that matches the ``protected`` patterns.
-
-    A change to such a file is not pushed without an operator's permission.
-    """
-    return matches_path_patterns(CI_FILE_PATTERNS, path) and matches_path_patterns(protected, path)
+def is_ci_file(path: str) -> bool:
+    """Return whether ``path`` is a CI file. A change to one is not pushed without an operator's permission."""
+    return matches_path_patterns(CI_FILE_PATTERNS, path)
 
 
-def format_withheld_push_reasons(secrets: Iterable[tuple[str, str]], ci_files: Iterable[str]) -> tuple[str, ...]:
-    """Format the reasons why a push is withheld, in the same wording that the submission gate uses.
+def format_approval_requirements(
+    secrets: Iterable[tuple[str, str]], *, ci_files: Iterable[str] = (), protected_files: Iterable[str] = ()
+) -> tuple[str, ...]:
+    """Format the reasons why work waits for a person, in the same wording that the submission gate uses.
 
-    Each pair in ``secrets`` holds the location of a secret and the scanner rule that found it. ``ci_files`` are the
-    changed protected CI files.
+    Each pair in ``secrets`` holds the location of a secret and the scanner rule that found it.
     """
     rules: dict[str, set[str]] = {}
     for place, rule in secrets:
         rules.setdefault(place, set()).add(rule)
-    paths = sorted(set(ci_files))
-    found = [f"it changes protected paths: {format_path_list(paths)}"] if paths else []
+    changed = {"CI files": sorted(set(ci_files)), "protected paths": sorted(set(protected_files))}
+    found = [f"it changes {what}: {format_path_list(paths)}" for what, paths in changed.items() if paths]
     for place in sorted(rules):
         found.append(str(SecretApprovalRequirement(rules[place], place)))
     return fit_notes_to_board_limits(found)
