@@ -6,7 +6,7 @@ itself, the order is this:
 1. make the target branch and its recorded commit agree (``TargetBranchManager``);
 2. record the tasks whose merges are on the target (``MergeQueueDriver``);
 3. follow the user's branch (``UserBranchFollower``);
-4. look for tests in newly merged work, if the project has no check (``CheckFinder``);
+4. look for tests if the project has no check, and go no further if it has some (``CheckFinder``);
 5. run one check, send a task back, or merge a batch (``MergeQueueDriver``).
 
 If the project uses pull requests, a merger with access to the forge runs the ``PullRequestDriver`` instead, and every
@@ -34,6 +34,7 @@ from cluster.agents.merging.recorded_checks import CheckRecorder
 from cluster.agents.merging.warnings import MergerWarnings
 from cluster.agents.policy.merging.target import TargetBranchState
 from cluster.agents.policy.rules import CHECK_SECONDS
+from cluster.agents.policy.startup.found_checks import build_merge_delay
 from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.pull_requests.base_branch import BaseBranchTracker
 from cluster.agents.pull_requests.driver import PULL_REQUEST_WARNINGS, PullRequestDriver
@@ -93,7 +94,7 @@ class Merger:
             ``forge``.
         reports_events: whether ``notify`` also receives the events at pull requests, and the reason why this merger
             stands by. `swoosh up` shows both by itself.
-        check_finder: looks for tests after each merge, while the project has no check.
+        check_finder: looks for tests before and after each merge, while the project has no check.
     """
 
     def __init__(
@@ -143,6 +144,9 @@ class Merger:
         self._role = _MergerRole.STANDS_BY
         self._check_finder = check_finder
         self._searched_merges = check_finder.known_merges if check_finder else 0
+        self._searched_tip: str | None = None
+        self._unused_tests: Problem | None = None
+        """The warning from the last search, if it has found tests that are not the check."""
         self._bell = WakeupSignal()
         self._idle_at: TargetBranchState | None = None
         """The state of the target when the merger last ran out of work, or None while some work is waiting."""
@@ -278,25 +282,36 @@ class Merger:
             return MergerPassOutcome.CHANGED
         return await pull_requests.run_delivery_step(snapshot)
 
-    async def _look_for_check_if_due(self, snapshot: QueueSnapshot) -> bool:
+    async def _look_for_check_if_due(self, snapshot: QueueSnapshot, *, is_tip_new: bool = False) -> bool:
         """Search work that was merged without a check for tests. Return whether the rules may have changed."""
-        merges = snapshot.board.count_in(TaskState.MERGED)
-        if snapshot.rules.check:
+        if snapshot.rules.check or not self._check_finder:
             self._warnings.clear(ProblemCode.TESTS_UNUSED)
-        if snapshot.rules.check or not self._check_finder or merges == self._searched_merges:
+            self._searched_tip = None
+            self._unused_tests = None
             return False
-        if warning := await self._check_finder.look_for_check(snapshot.board):
-            self._warnings.raise_warning_once(warning, about=warning.advice)
+        merges = snapshot.board.count_in(TaskState.MERGED)
+        if merges == self._searched_merges and not is_tip_new:
+            return False
+        self._unused_tests = await self._check_finder.look_for_check(snapshot.board)
+        if self._unused_tests:
+            self._warnings.raise_warning_once(self._unused_tests, about=self._unused_tests.advice)
         else:
             self._warnings.clear(ProblemCode.TESTS_UNUSED)
         self._searched_merges = merges
         return True
 
     async def _advance_merge_queue(self, snapshot: QueueSnapshot, target: TargetBranchState) -> MergerPassOutcome:
-        if await self._look_for_check_if_due(snapshot):
+        """Without a check, merge tasks one by one, since each may bring the tests, and merge none once it has."""
+        finder = None if snapshot.rules.check else self._check_finder
+        must_wait_for_check = bool(finder and snapshot.waiting and not finder.allows_untested_work)
+        is_tip_new = must_wait_for_check and target.tip != self._searched_tip
+        if await self._look_for_check_if_due(snapshot, is_tip_new=is_tip_new):
+            self._searched_tip = target.tip
             return MergerPassOutcome.CHANGED
-        awaits_check = bool(self._check_finder and self._check_finder.may_adopt and not snapshot.rules.check)
-        return await self._queue.advance_merge_queue(snapshot, target, one_by_one=awaits_check)
+        if must_wait_for_check and self._unused_tests:
+            self._notes.add_delay(build_merge_delay(self._unused_tests))
+            return MergerPassOutcome.BLOCKED
+        return await self._queue.advance_merge_queue(snapshot, target, one_by_one=finder is not None)
 
     async def _run_merge_pass(self, snapshot: QueueSnapshot) -> MergerPassOutcome:
         """Do the next piece of work that is due in a project without pull requests."""

@@ -33,6 +33,14 @@ def get_check_disabled_marker_path(home: RepositoryHome) -> Path:
     return home.folder / "no-check"
 
 
+def get_untested_work_marker_path(home: RepositoryHome) -> Path:
+    """Return the path of the marker file which records that the user has agreed to merge work while the tests fail.
+
+    The answer holds until the next start that looks for a check, and so also for a service.
+    """
+    return home.folder / "untested-work"
+
+
 def get_passed_trial_path(home: RepositoryHome) -> Path:
     """Return the path of the file that records the last trial run that passed."""
     return home.folder / "trial.json"

@@ -135,13 +135,17 @@ def test_a_setup_that_fails_starts_no_agent_and_is_not_stored(user, tmp_path):
     assert user.types(*user.up, "--until-done").returncode == 0
 
 
+def test_found_tests_that_fail_stop_an_unattended_start_even_without_agents(user):
+    user.atlas.commit({"Makefile": "test:\n\t@echo no database; false\n"})
+    done = user.types("up", "--port", user.up[-1])
+    assert done.returncode == 1 and "no database" in done.stderr and "--check ''" in done.stderr
+
+
 @pytest.mark.extended
-def test_a_found_check_that_already_fails_does_not_block_the_work(user):
+def test_a_found_check_that_already_fails_is_used_once_the_user_has_repaired_it(user):
     user.atlas.commit({"Makefile": "test:\n\t@echo no database; false\n"})
     done = user.types(*user.up, "--until-done")
-    assert done.returncode == 0 and {"parser.txt", "docs.txt"} <= user.merged_files()
-    for said in (done.stderr, done.stdout, user.types("report").stdout):
-        assert "WITHOUT A CHECK. `make test` already fails" in said and "no database" in said
+    assert done.returncode == 1 and "`make test` already fails" in done.stderr and "no database" in done.stderr
     user.atlas.commit({"Makefile": "test:\n\t@true\n"})
     user.atlas.commit({"PLAN.md": "- [ ] License\n"})
     scripted_claude.install(user.bin, work="cp Makefile seen; echo Done.")
@@ -158,6 +162,8 @@ async def test_in_a_terminal_a_found_check_that_fails_stops_the_start_unless_the
             assert "no database" in await terminal.answers("[y/N]", answer)
             await terminal.shows(said)
             assert await terminal.ends() == code
+    until(lambda: user.report()["finished"])
+    assert "WITHOUT A CHECK. `make test` already fails" in user.types("report").stdout
     assert user.types("stop").returncode == 0
 
 

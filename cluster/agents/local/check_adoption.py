@@ -1,7 +1,7 @@
-"""Looks for a test command after each merge, as long as a project has no check.
+"""Looks for a test command before and after each merge, as long as a project has no check.
 
 `swoosh up` tries what it finds, and makes it the check. A helper holds keys, and an outsider's work may be hostile,
-so in these cases nothing is run, and a warning tells a person how to set the check.
+so in these cases nothing is run, and a warning tells a person how to set the check. Until then, the merger waits.
 """
 
 from collections.abc import Callable, Sequence
@@ -35,7 +35,7 @@ class CheckAdopter:
     start: StartupDecision
     known_merges: int
     on_adopted: Callable[[Sequence[str]], None]
-    may_adopt = True
+    allows_untested_work: bool = False
 
     async def look_for_check(self, board: BoardSnapshot) -> Problem | None:
         rules = board.rules
@@ -68,7 +68,7 @@ class CheckSuggester:
     project: str
     workspaces: WorkspaceFactory
     known_merges = 0
-    may_adopt = False
+    allows_untested_work = False
 
     async def look_for_check(self, board: BoardSnapshot) -> Problem | None:
         _, found = await _search_merged_work(self.workspaces, board.rules)

@@ -1,8 +1,8 @@
 """Detects a check command if the board has none, and tries the setup and the check once before `swoosh up` starts
 agents.
 
-A check that the user has chosen is kept even if it fails. A detected one that fails is dropped, since the merger would
-otherwise refuse all work because of a command that nobody chose. A user who is present is asked first.
+A check that the user has chosen is kept even if it fails. A detected one that fails is not used, since the merger would
+refuse all work because of a command that nobody chose. The start then ends, unless the user agrees to untested work.
 """
 
 import asyncio
@@ -44,6 +44,7 @@ from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.teardown import Teardowns
 from cluster.common.text import sanitize_text, to_short_line
 from cluster.git.command import does_git_command_succeed
+from cluster.git.errors import RepositoryError
 from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.together import cancel_and_wait
 from swoosh.hlc import duration_text
@@ -59,11 +60,13 @@ class RulesAfterTrialRun:
     """Holds the project rules to store after a trial run, and the trial's warnings, which `swoosh report` repeats.
 
     If no check was found, ``check_suggestion`` may hold the options that choose a command from the project's files.
+    ``allows_untested_work`` says that the project has tests, and that the user has agreed to go on without them.
     """
 
     rules: TaskRules
     warnings: tuple[str, ...] = ()
     check_suggestion: str | None = None
+    allows_untested_work: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +119,7 @@ class TrialRuns:
         Raises:
             SetupFailed: the setup command fails or its program is missing, so no agent could work.
             RepositoryError: no workspace can be made.
-            ValueError: no check passes, and the user does not want to go on without one.
+            ValueError: no check passes, and the user has not agreed to go on without one.
         """
         home = self.workspaces.home
         commit = await compute_start_commit(self.workspaces, rules)
@@ -128,6 +131,16 @@ class TrialRuns:
         for warning in result.warnings:
             self.say(f"Warning: {warning}")
         return result
+
+    async def has_test_commands(self, rules: TaskRules) -> bool:
+        """Return whether the files on which agents begin have a test command. Run nothing."""
+        try:
+            commit = await GitRepository(self.workspaces).find_start_commit(rules)
+            own = await _find_commit_without_agent_work(self.workspaces.home, rules, commit)
+        except RepositoryError:  # there may be no commit yet; the merger looks again before it merges
+            return False
+        found = await self._find_candidates(commit, own)
+        return bool(found.detected or found.suggested)
 
     async def try_checks_on_merged_work(
         self, detected: Sequence[DetectedCheckCommand], rules: TaskRules, commit: str
@@ -165,12 +178,15 @@ class TrialRuns:
             if accepted := await self._offer_suggested_checks(self.confirm, suggested, rules, commit, own):
                 return _add_left_out_test_warnings(await self._keep_rules(accepted, commit, own), suggested)
         await self._require_standard_setup(found.detected, outcome, commit, own)
+        has_tests = bool(found.detected or found.suggested)
+        if has_tests and not self.confirm:
+            raise ValueError("\n".join((reason, *map(describe_suggested_check, suggested), NOT_STARTED_WITHOUT_CHECK)))
         if self.confirm and not suggested:
             self.say(reason)
         unchecked = await self._continue_without_check(rules, outcome, commit, own)
         lines = f"{format_no_check_warning(rules)}. {reason}", *map(describe_suggested_check, suggested)
         suggestion = next((each.options for each in suggested if not each.needs_preparation), None)
-        return RulesAfterTrialRun(unchecked.rules, ("\n".join(lines), *unchecked.warnings), suggestion)
+        return RulesAfterTrialRun(unchecked.rules, ("\n".join(lines), *unchecked.warnings), suggestion, has_tests)
 
     async def _find_candidates(self, commit: str, own: str) -> CheckCandidates:
         """Look for test commands on the user's branch. If it has none, the agents' work may have added tests."""

@@ -33,6 +33,8 @@ from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.teardown import Teardowns
 from cluster.git.errors import RepositoryError
+from cluster.local_cluster.files import get_untested_work_marker_path
+from cluster.runtime.paths import exists
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends_then_cancel_in_order
 from swoosh.state import TaskRules
 from swoosh.status.problem_codes import ProblemCode
@@ -160,6 +162,7 @@ class UpComponents:
             self.start,
             self.run.searched_merges,
             lambda warnings: monitor.replace_startup_warnings((*self.run.log.warnings, *warnings)),
+            allows_untested_work=exists(get_untested_work_marker_path(self.run.home)),
         )
         await deliverer.run(
             rules.delivery or None,

@@ -45,7 +45,11 @@ from cluster.agents.policy.status.usage import format_money_only_budget_warning
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.git.errors import RepositoryError
-from cluster.local_cluster.files import get_check_disabled_marker_path, get_runner_marker_path
+from cluster.local_cluster.files import (
+    get_check_disabled_marker_path,
+    get_runner_marker_path,
+    get_untested_work_marker_path,
+)
 from cluster.runtime.paths import exists
 from cluster.shhh.process_scanner import PROCESS_SCANNER
 from swoosh.client.tasks import BoardSnapshot
@@ -188,11 +192,19 @@ async def _add_day_budget(run: UpContext, rules: TaskRules) -> TaskRules:
 
 async def _try_rules(run: UpContext, start: StartupDecision, rules: TaskRules) -> RulesAfterTrialRun:
     """Run the setup command and the check once, and note which merged work needs no further search for tests."""
-    if start.tries_rules and run.remote_is_usable.is_set():
+    trials = run.build_trials(start)
+    needs_check = start.merges and start.finds_check_at_start and not rules.check
+    if (start.tries_rules or needs_check) and run.remote_is_usable.is_set():
         before = await run.board.read()
         run.searched_merges = before.count_in(TaskState.MERGED)
-        trials = replace(run.build_trials(start), has_untrusted_work=has_merged_untrusted_work(before.tasks))
-        return await trials.complete_and_try_rules(rules, start)
+        trials = replace(trials, has_untrusted_work=has_merged_untrusted_work(before.tasks))
+        has_trial = start.tries_rules or await trials.has_test_commands(rules)
+        tried = await trials.complete_and_try_rules(rules, start) if has_trial else RulesAfterTrialRun(rules)
+        if tried.allows_untested_work:
+            get_untested_work_marker_path(run.home).touch()
+        elif needs_check:
+            get_untested_work_marker_path(run.home).unlink(missing_ok=True)
+        return tried
     if start.skips_earlier_merges:
         run.searched_merges = (await run.board.read()).count_in(TaskState.MERGED)
     return RulesAfterTrialRun(rules)

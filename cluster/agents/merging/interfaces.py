@@ -309,8 +309,8 @@ class CheckFinder(Protocol):
         ...
 
     @property
-    def may_adopt(self) -> bool:
-        """Return whether it may set the check. Tasks are then merged one by one, since each may bring the tests."""
+    def allows_untested_work(self) -> bool:
+        """Return whether the user has agreed that work is merged while the project's tests are not its check."""
         ...
 
     async def look_for_check(self, board: BoardSnapshot) -> Problem | None:

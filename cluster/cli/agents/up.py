@@ -185,7 +185,7 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
 @click.option(
     "--check",
     help="The test command that approved work must pass before it is merged, such as 'make test'; '' for none. "
-    "Default with --agent: the repository's usual test command.",
+    "Default: the repository's usual test command.",
 )
 @check_timeout_option
 @evidence_option

@@ -36,7 +36,7 @@ START = decide_startup(
 )
 
 
-async def begin(folder, test="test ! -e broken", *, is_helper=False, outside=False):
+async def begin(folder, test="test ! -e broken", *, is_helper=False, outside=False, **choices):
     """Return a story in which a task with tests is accepted, and its merger."""
     story = MergeProject(folder)
     await story.rules(target="swoosh/merged")
@@ -44,7 +44,7 @@ async def begin(folder, test="test ! -e broken", *, is_helper=False, outside=Fal
     await story.work("skeleton", {"Makefile": f"test:\n\ttouch {folder}/ran; {test}\n"})
     home = await find_repository_home(story.atlas.path)
     workspaces = WorkspaceFactory(home, story.clock, SandboxMode.OFF)
-    adopter = CheckAdopter(story.board(), TrialRuns(workspaces, 60, story.say), START, 0, story.said.extend)
+    adopter = CheckAdopter(story.board(), TrialRuns(workspaces, 60, story.say), START, 0, story.said.extend, **choices)
     finder = CheckSuggester(story.board().project, workspaces) if is_helper else adopter
     repository = GitMergeRepository(home, story.clock)
     return story, Merger(story.board("pam"), repository, story.clock, story.say, check_finder=finder)
@@ -60,8 +60,32 @@ async def test_the_tests_of_one_task_guard_the_next_that_is_already_in_the_queue
 
 
 @pytest.mark.slow
-async def test_failing_tests_are_adopted_after_the_merge_that_repairs_them(tmp_path):
+@pytest.mark.parametrize("how", [{"test": "false"}, {"outside": True}, {"is_helper": True}])
+async def test_nothing_is_merged_while_the_tests_are_not_the_check(tmp_path, how):
+    story, merger = await begin(tmp_path, **how)
+    await story.work("trolley", {"trolley": "yes"})
+    await merger.process_pending_work()
+    assert await story.states() == {"skeleton": "MERGED", "trolley": "ACCEPTED"}
+    assert "nothing is merged untested" in (await story.tasks())["trolley"].delay
+    await story.rules(target="swoosh/merged", check="true")
+    await merger.process_pending_work()
+    assert (await story.states())["trolley"] == "MERGED" and not await list_warnings(story)
+
+
+@pytest.mark.slow
+async def test_the_users_own_tests_hold_the_first_merge_until_a_commit_repairs_them(tmp_path):
     story, merger = await begin(tmp_path, "cat repaired")
+    story.atlas.commit({"Makefile": f"test:\n\ttouch {tmp_path}/ran; cat repaired\n"})
+    await merger.process_pending_work()
+    assert await story.states() == {"skeleton": "ACCEPTED"}
+    story.atlas.commit({"repaired": "yes"})
+    await merger.process_pending_work()
+    assert await story.states() == {"skeleton": "MERGED"} and (await story.board().read()).rules.check == "make test"
+
+
+@pytest.mark.slow
+async def test_if_the_user_allows_it_failing_tests_are_adopted_after_the_merge_that_repairs_them(tmp_path):
+    story, merger = await begin(tmp_path, "cat repaired", allows_untested_work=True)
     await merger.process_pending_work()
     (warning,) = await list_warnings(story)
     assert "repaired" in warning.detail and not (await story.board().read()).rules.check

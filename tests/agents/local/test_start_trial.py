@@ -77,13 +77,15 @@ async def test_a_setup_that_agents_have_broken_is_not_blamed_on_the_user(atlas):
         await start(atlas, setup="grep good value")
 
 
-async def test_a_user_who_is_present_decides_about_a_detected_check_that_fails(atlas):
+async def test_only_the_user_decides_about_a_detected_check_that_fails(atlas):
     atlas.commit({"value": "bad\n"})
     with pytest.raises(ValueError, match="No agent was started"):
         await start(atlas, no)
-    for confirm in (yes, None):
-        tried = await start(atlas, confirm)
-        assert not tried.rules.check and "already fails on your branch main" in tried.warnings[0]
+    with pytest.raises(ValueError, match=r"(?s)already fails on your branch main.*No agent was started"):
+        await start(atlas)
+    tried = await start(atlas, yes)
+    assert not tried.rules.check and "already fails on your branch main" in tried.warnings[0]
+    assert tried.allows_untested_work
     assert (await start(atlas, no, check="make test")).rules.check == "make test"
 
 
@@ -162,11 +164,16 @@ async def test_a_suggested_command_runs_only_after_the_user_has_seen_it_and_agre
         questions.append(question)
         return False
 
+    async def only_start(question):
+        return "WITHOUT A CHECK" in question
+
     questions = []
     atlas.git("rm", "Makefile")
     atlas.commit({"AGENTS.md": "Run `sh all-tests`, or `sh all-tests $NAME`.", "all-tests": f"touch {tmp_path}/ran"})
-    unattended = await start(atlas)
-    assert not unattended.rules.check and unattended.check_suggestion == "--check 'sh all-tests'"
+    with pytest.raises(ValueError, match=r"(?s)--check 'sh all-tests'.*No agent was started"):
+        await start(atlas)
+    unchecked = await start(atlas, only_start)
+    assert not unchecked.rules.check and unchecked.check_suggestion == "--check 'sh all-tests'"
     with pytest.raises(ValueError, match="No agent was started"):
         await start(atlas, refuse)
     assert "\n  sh all-tests\n" in questions[0] and "WITHOUT A CHECK" in questions[1]
@@ -174,13 +181,22 @@ async def test_a_suggested_command_runs_only_after_the_user_has_seen_it_and_agre
     assert (await start(atlas, yes)).rules.check == "sh all-tests" and (tmp_path / "ran").exists()
 
 
-async def test_a_failed_setup_for_an_unusual_layout_does_not_stop_an_unattended_run(atlas, tmp_path, monkeypatch):
+async def test_a_failed_setup_for_an_unusual_layout_is_left_out_if_the_user_agrees(atlas, tmp_path, monkeypatch):
     script(tmp_path / "bin" / "go", "exit 1")
     monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
     atlas.git("rm", "Makefile")
     atlas.commit({"server/go.mod": ""})
-    tried = await start(atlas)
+    with pytest.raises(ValueError, match="No agent was started"):
+        await start(atlas)
+    tried = await start(atlas, yes)
     assert not (tried.rules.check or tried.rules.setup) and "WITHOUT A CHECK" in tried.warnings[0]
+
+
+@pytest.mark.parametrize("confirm", [yes, None])
+async def test_a_project_without_tests_starts_but_that_does_not_cover_later_tests(atlas, confirm):
+    atlas.commit({"Makefile": "all:\n"})
+    tried = await start(atlas, confirm)
+    assert not (tried.rules.check or tried.allows_untested_work)
 
 
 async def test_a_check_that_leaves_out_a_language_is_a_warning_for_the_report(atlas, tmp_path, monkeypatch):

@@ -9,16 +9,22 @@ from swoosh.state import TaskRules
 from swoosh.status.problem_codes import ProblemCode
 from swoosh.status.problems import Problem
 
+_UNTESTED_WORK_ADVICE = "To merge work untested, start again with --check ''"
+
 
 def build_outsider_warning(found: DetectedCheckCommand) -> Problem:
     """Build the warning for a command that was not tried, because an outsider's work is merged."""
     why = "SWOOSH adopts nothing from an outsider's work"
-    return _build_warning(found, f"{why}. Read what it runs, and start again with {_format_options(found)}")
+    advice = f"{why}. Read what it runs, and start again with {_format_options(found)}. {_UNTESTED_WORK_ADVICE}"
+    return _build_warning(found, advice)
 
 
 def build_failure_warning(found: DetectedCheckCommand, reasons: Sequence[str]) -> Problem:
     """Build the warning for a command that has not passed its trial run."""
-    advice = f"SWOOSH tries it again after the next merge. To require it now, start again with {_format_options(found)}"
+    advice = (
+        "SWOOSH tries it again after the next commit. To merge only work that makes it pass, start again with "
+        f"{_format_options(found)}. {_UNTESTED_WORK_ADVICE}"
+    )
     return _build_warning(found, advice, "\n".join(reasons))
 
 
@@ -36,12 +42,18 @@ def build_operator_warning(
     if found.setup:
         lines.append(format_step("TASK_RULES_CHANGED", {"setup": found.setup}))
     lines.append(format_step("TASKS_CONFIGURED", {"check": found.command, **kept}))
+    lines.append('To merge work untested, give "true" as the check.')
     if not has_sandbox:
         lines.append(
             "This helper has no sandbox, so the tests could read its keys. First start it with --sandbox strict. "
             "Most containers do not allow that; there, set the check only if you trust the project's code."
         )
     return _build_warning(found, "\n".join(lines))
+
+
+def build_merge_delay(warning: Problem) -> Problem:
+    """Build the reason why accepted work waits, from one of the warnings of this module."""
+    return Problem(warning.code, f"nothing is merged untested. {warning.text}", warning.advice)
 
 
 def _format_options(found: DetectedCheckCommand) -> str:

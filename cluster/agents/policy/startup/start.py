@@ -119,8 +119,8 @@ class StartupDecision:
         tries_rules: The setup command and the check run once, before the project's rules are stored.
         tries_tools_later: The runner tries its sandbox, agents, setup and check only once it can report a failure.
         finds_check: While the board has no check, the run looks for a test command in newly merged work.
-        finds_check_at_start: The trial run looks for one too.
-        skips_earlier_merges: Work from before the start is not searched for tests, even without a trial run.
+        finds_check_at_start: The run looks for one before it is ready too, even if it has no agents.
+        skips_earlier_merges: Work from before the start is searched for tests only once more work is to be merged.
         runs_components: The run goes on once the project is prepared, instead of leaving that to a service.
         cleans_periodically: The run removes old caches and attempts, since nobody watches it.
         restarts_as_service: A person starts this run again through its supervisor, and not with `swoosh up`.

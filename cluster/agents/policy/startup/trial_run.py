@@ -13,7 +13,7 @@ from cluster.common.text import format_name_list, to_short_line
 from swoosh.state import TaskRules
 
 NOT_STARTED_WITHOUT_CHECK = (
-    "No agent was started. Name your test command with --check 'COMMAND'. To go without a check and not be asked, "
+    "No agent was started. Name your test command with --check 'COMMAND'. To merge work untested and not be asked, "
     "add --check ''"
 )
 
