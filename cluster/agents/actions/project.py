@@ -1,7 +1,13 @@
 """Defines the actions that affect all agents of a project."""
 
-from cluster.agents.actions.base import ActionResult, ActionSender, BoardAction, InvalidActionInput
-from cluster.agents.policy.status.usage import format_money_only_budget_warning, parse_budget
+from msgspec import UNSET
+
+from cluster.agents.actions.base import ActionError, ActionResult, ActionSender, BoardAction, InvalidActionInput
+from cluster.agents.policy.status.budget_coverage import explain_ineffective_project_budget
+from cluster.agents.policy.status.usage import parse_budget
+from cluster.runtime.clock import SystemClock
+from swoosh.client import Board
+from swoosh.state import TaskRules
 
 
 class PauseAgents(BoardAction, frozen=True):
@@ -36,7 +42,15 @@ class ChangeBudgets(BoardAction, frozen=True):
             task, day = (None if it is None else parse_budget(it.strip() or "none") for it in (self.task, self.day))
         except ValueError as error:
             raise InvalidActionInput(str(error)) from None
+        await _require_effective_budgets(sender.board, TaskRules(task_budget=task or UNSET, day_budget=day or UNSET))
         outcome = await sender.board.set_budgets(task=task, day=day, idem_key=sender.idem_key)
-        return ActionResult(
-            outcome, " ".join(filter(None, ("The budgets are set.", format_money_only_budget_warning(task, day))))
-        )
+        return ActionResult(outcome, "The budgets are set.")
+
+
+async def _require_effective_budgets(board: Board, wanted: TaskRules) -> None:
+    """Refuse a budget that cannot limit a kind of agent that is present."""
+    now_ms = SystemClock().wall_us() // 1000
+    present = {pool.kind for pool in (await board.snapshot()).pools.values() if pool.until_ms > now_ms}
+    for kind in sorted(present):
+        if reason := explain_ineffective_project_budget(kind, wanted):
+            raise ActionError(reason)

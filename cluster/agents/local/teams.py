@@ -11,6 +11,7 @@ from cluster.agents.policy.attempts.memory import MB
 from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
 from cluster.agents.policy.rules import ATTEMPT_SECONDS, WORKERS, compute_reviewer_count
 from cluster.agents.policy.scheduling.routing import build_label_options
+from cluster.agents.policy.status.budget_coverage import explain_ineffective_budget
 from cluster.agents.policy.status.usage import format_budget_setting
 from cluster.agents.workers.launcher import SILENCE_TIMEOUT_SECONDS, AgentProcessLauncher
 from cluster.agents.workers.pool import PoolOptions
@@ -18,7 +19,7 @@ from cluster.agents.workers.start import AgentTeam
 from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.clock import Clock
 from swoosh.board_council import BoardCouncil
-from swoosh.state import AttemptRole, Budget
+from swoosh.state import AttemptRole, Budget, TaskRules
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +47,18 @@ class AgentOptions:
         """Raise a ValueError if one of the agents is unknown or not installed."""
         for spec in self._distinct_agent_specs:
             create_adapter(spec)
+
+    def require_effective_budgets(self, rules: TaskRules) -> None:
+        """Raise a ValueError if no part of a budget of the run or of the project can limit one of the agents."""
+        budgets = {
+            "--run-budget": self.run_budget,
+            "--task-budget": rules.task_budget,
+            "--day-budget": rules.day_budget,
+        }
+        for adapter in map(create_adapter, self._distinct_agent_specs):
+            for option, budget in budgets.items():
+                if reason := explain_ineffective_budget(adapter.name, budget, option):
+                    raise ValueError(reason)
 
     @property
     def _distinct_agent_specs(self) -> list[str]:

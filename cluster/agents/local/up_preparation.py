@@ -41,7 +41,6 @@ from cluster.agents.policy.startup.start import (
     StartupDecision,
     decide_startup,
 )
-from cluster.agents.policy.status.usage import format_money_only_budget_warning
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from cluster.git.errors import RepositoryError
@@ -73,6 +72,8 @@ async def prepare_project(run: UpContext, base: str) -> PreparedRun:
         await project.create_project(run.client, run.home, run.board.project)
     stored = await _apply_delivery_rule(run, start)
     wanted = await _choose_rules(run, start, stored, base)
+    if run.request.agents and not start.restarts_as_service:  # a service's agents wait, and say why
+        run.request.agents.require_effective_budgets(wanted)
     tried = await _try_rules(run, start, wanted)
     await _store_rules(run, start, stored, tried.rules)
     await _add_work(run, start)
@@ -185,8 +186,6 @@ async def _add_day_budget(run: UpContext, rules: TaskRules) -> TaskRules:
         )
         return rules
     budget = await run.request.ask_day_budget()
-    if warning := format_money_only_budget_warning(budget):
-        run.log.say(warning)
     return apply_rule_options(BoardRuleOptions(day_budget=budget), rules, base=rules.base, target=rules.target)
 
 
@@ -216,9 +215,6 @@ async def _store_rules(run: UpContext, start: StartupDecision, stored: TaskRules
     await project.store_project_rules(run.board, start.rights, stored, wanted)
     council = run.request.council if start.manages_project else CouncilOptions()
     await apply_council_options(run.board, council, agents.by_role if agents else (), run.log.say)
-    run_budget = agents.run_budget if agents else None
-    if warning := format_money_only_budget_warning(options.task_budget, options.day_budget, run_budget):
-        run.log.log_and_keep_warning(warning)
     if options.check == "":
         get_check_disabled_marker_path(run.home).touch()
 

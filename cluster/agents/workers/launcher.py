@@ -22,6 +22,7 @@ from cluster.agents.adapters.structured import AgentEventReader, add_usages, rep
 from cluster.agents.adapters.tool_calls import ToolCallCollector
 from cluster.agents.interfaces import DISCUSSION_FOLDER, AgentJob, PreparedCommand, ShellAccess, Workspace
 from cluster.agents.policy.runs import ClosedNetwork, CommandEndCause, FinishedAgentRun
+from cluster.agents.policy.status.budget_coverage import explain_ineffective_project_budget
 from cluster.agents.transcripts import files
 from cluster.agents.transcripts.scrubbing import build_transcript_scrubber
 from cluster.agents.transcripts.writer import TranscriptWriter
@@ -40,7 +41,7 @@ from cluster.common.text import sanitize_text, to_one_line, to_short_line
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import is_dir, is_file, is_symlink
 from swoosh import limits
-from swoosh.state import AgentInputRequest, Choice, Usage
+from swoosh.state import AgentInputRequest, Choice, TaskRules, Usage
 
 SILENCE_TIMEOUT_SECONDS = 1_200.0
 """An agent's program may be stopped after it has printed nothing for this many seconds.
@@ -86,6 +87,14 @@ class AgentProcessLauncher:
     def can_verify(self) -> bool:
         """Return whether the agent can verify a council's brief. A plain command must opt in with a label."""
         return not isinstance(self.adapter, PlainCommandAdapter)
+
+    def explain_ineffective_budget(self, rules: TaskRules) -> str | None:
+        """Say why one of the project's budgets cannot limit the agent. A command such as a linter needs no limit."""
+        if not isinstance(self.adapter, PlainCommandAdapter):
+            return explain_ineffective_project_budget(self.name, rules)
+        if self.adapter.answers_with_text:
+            return explain_ineffective_project_budget(self.name, rules, is_plain_command=True)
+        return None
 
     def resolve_shell_access(self, check: str, *, is_untrusted: bool) -> ShellAccess:
         """Return the level of shell access that the agent gets for a task.

@@ -35,6 +35,7 @@ from cluster.agents.policy.attempts.pool import (
     WaitAndRetry,
     WaitForMemory,
 )
+from cluster.agents.policy.attempts.supervision import RunBlocker
 from cluster.agents.policy.rules import CHECK_SECONDS
 from cluster.agents.policy.runs import AgentUnavailability
 from cluster.agents.policy.scheduling import scheduler
@@ -289,6 +290,7 @@ class LocalAgentPool:
         say: This function tells the user what happens.
         observe: This function receives each new status of an agent.
         shared: The pool shares this state with the other pools of the process, if there are any.
+        explain_ineffective_budget: While this function returns a reason, the pool's agents begin nothing.
     """
 
     def __init__(
@@ -305,7 +307,9 @@ class LocalAgentPool:
         *,
         examiner: SubmissionExaminer,
         find_forge: ForgeLookup = find_no_forge,
+        explain_ineffective_budget: Callable[[TaskRules], str | None] = lambda _rules: None,
     ) -> None:
+        self.explain_ineffective_budget = explain_ineffective_budget
         self.examiner = examiner
         self.find_forge = find_forge
         self.launcher = launcher
@@ -472,8 +476,14 @@ class PoolAgent(ABC):
             once=pool.options.once,
             until_done=pool.options.until_done and all(member.is_settled for member in pool.shared.members),
             no_room=self._explain_memory_wait() if candidates else None,
-            run_blocker=pool.shared.budget.find_reason_to_block_new_runs() if pool.shared.budget else None,
+            run_blocker=self._find_budget_blocker(snapshot.board.rules),
         )
+
+    def _find_budget_blocker(self, rules: TaskRules) -> RunBlocker | None:
+        if reason := self.pool.explain_ineffective_budget(rules):
+            return RunBlocker(AttemptCause.BUDGET, reason)
+        budget = self.pool.shared.budget
+        return budget.find_reason_to_block_new_runs() if budget else None
 
     def _explain_memory_wait(self) -> str | None:
         """Return why this agent must wait for free memory, or None if it may begin.

@@ -108,7 +108,16 @@ async def run_agents(
     create_pool = partial(LocalAgentPool, examiner=examiner, find_forge=find_forge)
     pools = {
         team.launcher: create_pool(
-            team.launcher, repository, options, clock, SystemEntropy(), say, observe, reserve, shared
+            team.launcher,
+            repository,
+            options,
+            clock,
+            SystemEntropy(),
+            say,
+            observe,
+            reserve,
+            shared,
+            explain_ineffective_budget=team.launcher.explain_ineffective_budget,
         )
         for team in teams
     }

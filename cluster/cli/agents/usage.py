@@ -14,7 +14,6 @@ from cluster.agents.policy.status.usage import (
     UsageSummary,
     format_budget_limit,
     format_budget_setting,
-    format_money_only_budget_warning,
     parse_budget,
 )
 from cluster.agents.policy.views.source import BoardViewInputs
@@ -189,6 +188,6 @@ def _set_and_report_budgets(
             f"{task_wording.capitalize_first_letter(why)}; "
             f"{task_wording.suggest_command_to_resume_agents(source.board)}."
         )
-    if warning := format_money_only_budget_warning(task, day) or (day_use and day_use.warning):
+    if warning := day_use and day_use.warning:
         print_message(warning)
     return {"task": build_task_budget_view(rules), "day": day_use}

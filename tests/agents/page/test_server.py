@@ -238,7 +238,7 @@ async def test_the_agents_are_paused_and_get_budgets(site):
     await site.does("pause", now=True)
     assert site.world.regions.tasks.rules.paused.now
     await site.does("resume")
-    assert "report no cost" in (await site.does("budgets", task="5usd", day="2M"))["message"]
+    assert (await site.does("budgets", task="5usd", day="2M"))["message"] == "The budgets are set."
     await site.does("budgets", task="")
     rules = site.world.regions.tasks.rules
     assert not rules.paused and not rules.task_budget and rules.day_budget == Budget(tokens=2_000_000)

@@ -1,6 +1,7 @@
 """Agents wait for a cluster that is away, do not race for a task, and wake only if there is work."""
 
 import asyncio
+from functools import partial
 from itertools import count
 
 import pytest
@@ -8,6 +9,7 @@ import pytest
 from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.policy.attempts.availability import ERRORS_BEFORE_BLAMING_TASK
 from cluster.agents.policy.runs import AgentUnavailability
+from cluster.agents.policy.status.budget_coverage import explain_ineffective_project_budget
 from cluster.agents.workers.idle import IDLE_POLL_SECONDS, IdleAgentQueue
 from cluster.agents.workers.memory import MemoryTracker
 from cluster.agents.workers.pool import AgentTurnOutcome, SharedPoolState
@@ -253,3 +255,14 @@ def test_sleep_is_noticed_at_once_and_remembered():
         assert detector.has_slept
         clock.advance(3_600)
         assert detector.has_slept
+
+
+async def test_an_agent_takes_no_task_while_a_budget_cannot_limit_it():
+    world = new_world(1)
+    said = []
+    person = Board(sdk(world, "op", SystemEntropy()), PROJECT)
+    await person.set_budgets(day=Budget(cost_micros=1))
+    (agent,) = takers(1, said, once=True, world=world)
+    agent.pool.explain_ineffective_budget = partial(explain_ineffective_project_budget, "codex")
+    assert not await agent.run()
+    assert agent.got is None and "cannot limit codex" in said[0]

@@ -35,14 +35,21 @@ async def test_usage_is_shown_by_agent_and_task_and_unknown_is_not_zero(operator
 
 
 async def test_budgets_are_set_shown_and_removed(operator, rules):
-    done = await operator.run("budget", "--task", "1M", "--day", "$5", "--key", operator.key)
+    await operator.run("budget", "--task", "1M", "--day", "$5", "--key", operator.key)
     assert (rules().task_budget, rules().day_budget) == (Budget(1_000_000), Budget(cost_micros=5_000_000))
-    assert "cannot limit agents that report no cost" in done.stderr
     assert (await operator.run("budget")).stdout.startswith("Each task: 1M tokens\nEach day:  $5.00; used today: ")
     assert "over budget: the task has used 1,234,000 tokens" in (await operator.run("tasks")).stdout
     await operator.run("budget", "--task", "none", "--key", operator.key)
     found = json.loads((await operator.run("budget", "-o", "json")).stdout)
     assert found["task"] is None and found["day"]["setting"] == "5usd"
+
+
+async def test_money_alone_is_refused_while_an_agent_that_reports_no_cost_is_present(operator, rules):
+    operator.node.does("default", "AGENTS_PRESENT", {"kind": "codex", "role": "work", "lease_ms": 600_000}, "agent")
+    done = await operator.run("budget", "--day", "5usd", "--key", operator.key)
+    assert done.exit_code == 1 and "cannot limit codex" in done.stderr and not rules().day_budget
+    await operator.run("budget", "--day", "5usd,2M", "--key", operator.key)
+    assert rules().day_budget == Budget(2_000_000, 5_000_000)
 
 
 async def test_an_amount_that_the_shell_has_eaten_changes_nothing(operator, rules):

@@ -15,10 +15,6 @@ from swoosh import budgets, limits
 from swoosh.state import BoardTask, Budget, TaskState, Usage, UsageTotal
 
 BUDGET_SYNTAX_HELP = "money such as 5usd, tokens such as 500k or 2M, both as 5usd,2M, or none"
-MONEY_BUDGET_WARNING = (
-    "A budget in money cannot limit agents that report no cost, such as Codex and Gemini CLI; "
-    "a budget in tokens, such as 2M, limits those too."
-)
 _DECIMAL_NUMBER_PATTERN = r"(\d{1,20}(?:\.\d{1,6})?)"
 _MONEY_AMOUNT_PATTERN = re.compile(rf"\${_DECIMAL_NUMBER_PATTERN}|{_DECIMAL_NUMBER_PATTERN} ?(?:usd|\$)", re.ASCII)
 _TOKEN_AMOUNT_PATTERN = re.compile(rf"{_DECIMAL_NUMBER_PATTERN} ?([kmb]?) ?(tokens)?", re.ASCII)
@@ -268,8 +264,3 @@ def _validate_budget_amount(part: str, amount: Decimal) -> int:
     if amount > limits.INTEGER_MAX:
         raise ValueError(f"{part!r} is too large for a budget; write none for no limit")
     return int(amount)
-
-
-def format_money_only_budget_warning(*given: Budget | None) -> str | None:
-    """Return a warning if one of these budgets limits only money, or else None."""
-    return MONEY_BUDGET_WARNING if any(each and each.cost_micros and not each.tokens for each in given) else None

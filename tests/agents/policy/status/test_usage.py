@@ -5,7 +5,6 @@ import pytest
 from cluster.agents.policy.status.usage import (
     compute_budget_use,
     format_budget_setting,
-    format_money_only_budget_warning,
     format_token_count,
     parse_budget,
     summarize_usage,
@@ -86,6 +85,3 @@ def test_a_budget_shows_its_closest_limit_and_what_it_cannot_count():
         Budget(cost_micros=1), UsageTotal(Usage(100), 2, without_cost=2), [BoardTask("", state="CLAIMED")]
     )
     assert (blind.percent, blind.spent) == (None, False) and "2 attempts have reported no cost" in blind.warning
-    assert format_money_only_budget_warning(None, Budget(cost_micros=1)) and not format_money_only_budget_warning(
-        Budget(1, 1), Budget()
-    )
