@@ -210,7 +210,7 @@ async def _run_agents(clone: Path, tasks: Sequence[Commit], agent: Sequence[obje
             running.callback(program.stop)
             return program
 
-        start_swoosh("up", "up", "--port", find_free_port()).wait_for_log_pattern("Ctrl-C")
+        start_swoosh("up", "up", "--check", "", "--port", find_free_port()).wait_for_log_pattern("Ctrl-C")
         home = await find_repository_home(clone)
         membership = home.read_membership()
         async with membership.open_client(home.load_signing_key()) as client:

@@ -124,7 +124,7 @@ async def measure_prepared(top: Path, rounds: int) -> Prepared:
 @asynccontextmanager
 async def _open_board(top: Path) -> AsyncIterator[Board]:
     with ExitStack() as running:
-        up = _start_swoosh(top, "up", "--port", find_free_port())
+        up = _start_swoosh(top, "up", "--check", "", "--port", find_free_port())
         running.callback(up.stop)
         up.wait_for_log_pattern("Ctrl-C")
         home = await find_repository_home(top)
