@@ -53,5 +53,7 @@ def become_scratch_user() -> None:
     for name in [name for name in os.environ if not _KEPT_VARIABLES.fullmatch(name)]:
         del os.environ[name]
     os.environ |= {"HOME": str(home), _REAL_HOME_VARIABLE: str(REAL_HOME), "GIT_CONFIG_NOSYSTEM": "1"}
+    # Scripted agents signal through files outside their workspaces, and the fast tests have no bubblewrap.
+    os.environ["SWOOSH_SANDBOX"] = "off"
     for name in ("no_proxy", "NO_PROXY") if {"https_proxy", "HTTPS_PROXY"} & os.environ.keys() else ():
         os.environ[name] = f"localhost,127.0.0.1,::1,{os.environ.get(name, '')}".rstrip(",")

@@ -54,7 +54,7 @@ class Replay:
 
 async def _replay_commits(clone: Path, rules: TaskRules, commits: int, root: Path) -> None:
     replay = Replay(
-        WorkspaceFactory(await find_repository_home(clone), SystemClock(), SandboxMode.PROTECT, root=root), rules
+        WorkspaceFactory(await find_repository_home(clone), SystemClock(), SandboxMode.STRICT, root=root), rules
     )
     history = await run_git_in_folder(
         clone, "log", "--first-parent", "--reverse", f"-{commits}", "--format=%H %P%x09%s"

@@ -31,7 +31,7 @@ from swoosh.hlc import HLC
 FOLDERS = 200
 FILES_IN_EACH = 25
 RATIO_MAX = 1.5
-MODES = (SandboxMode.OFF, SandboxMode.PROTECT)
+MODES = (SandboxMode.OFF, SandboxMode.STRICT)
 PREPARED_RATIO_MAX = 1 / 3
 PACKAGES = {"express": "4.21.2", "jest": "29.7.0"}
 _WORKTREE = "git worktree add"
@@ -110,7 +110,7 @@ async def measure_prepared(top: Path, rounds: int) -> Prepared:
             for kind, setup in enumerate(took):
                 await board.change_rules(setup=setup)
                 await board.add([{"id": f"task-{kind}-{number}", "title": "Start"}])
-                took[setup].append(await _agent_seconds(top, SandboxMode.PROTECT, board.client.watch(board.project)))
+                took[setup].append(await _agent_seconds(top, SandboxMode.STRICT, board.client.watch(board.project)))
     plain, prepared = (each[1:] for each in took.values())
     return Prepared(
         packages,

@@ -74,11 +74,40 @@ class UnusableDependencies(RepositoryError):
 
 
 class SandboxMode(StrEnum):
-    """Says how strictly the sandbox confines a command in a workspace. See docs/agents.md#the-sandbox."""
+    """Says whether the sandbox confines a command in a workspace. See docs/agents.md#the-sandbox."""
 
     OFF = "off"
-    PROTECT = "protect"
     STRICT = "strict"
+
+
+@dataclass(frozen=True, slots=True)
+class AgentStatePath:
+    """Describes a folder or file in which a coding agent keeps its state. In a sandbox, the agent gets its own.
+
+    Attributes:
+        logins: the files in the folder that the agent gets, and that are written back when it renews them.
+        settings: glob patterns for the other entries that the agent gets.
+    """
+
+    path: Path
+    logins: tuple[str, ...] = ()
+    settings: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class SandboxGrant:
+    """Describes what an agent's program gets in the sandbox, and setup commands, checks and hooks do not.
+
+    ``variables`` are names, which may have the wildcard ``*``.
+    """
+
+    state: tuple[AgentStatePath, ...] = ()
+    variables: tuple[str, ...] = ()
+    readable: tuple[Path, ...] = ()
+    writable: tuple[Path, ...] = ()
+
+
+NO_GRANT = SandboxGrant()
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,13 +260,15 @@ class SubmissionDiff:
 class PreparedCommand:
     """Describes a command that is ready to start. It includes the sandbox's wrapper and the complete environment.
 
-    ``secrets`` are redacted wherever SWOOSH quotes the command's output.
+    ``secrets`` are redacted wherever SWOOSH quotes the command's output. ``logins`` maps an agent's login files to the
+    places where the command expects copies of them.
     """
 
     arguments: tuple[str, ...]
     folder: Path
     environment: Mapping[str, str]
     secrets: tuple[str, ...] = field(default=(), repr=False)
+    logins: Mapping[Path, Path] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -306,13 +337,8 @@ class Workspace(Protocol):
         """
         ...
 
-    def command(
-        self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = ()
-    ) -> PreparedCommand:
-        """Prepare a command that runs in this workspace's sandbox.
-
-        The sandbox also lets it write to the paths ``writable``, and hides the paths ``hidden``.
-        """
+    def command(self, words: Sequence[str], *, grant: SandboxGrant = NO_GRANT) -> PreparedCommand:
+        """Prepare a command that runs in this workspace's sandbox."""
         ...
 
     def read(self, name: str, bytes_max: int) -> bytes | None:

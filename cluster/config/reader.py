@@ -33,7 +33,7 @@ V1_VARIABLE_KEYS = {"SWOOSH_LISTEN_ADDR": "http.listen", "SWOOSH_WAL_DIR": "data
 _V1_DATABASE_VARIABLE_PREFIX = "SWOOSH_DATABASE_DB_"
 _CREDENTIALS_DIRECTORY_VARIABLE = "CREDENTIALS_DIRECTORY"
 """Names the environment variable that holds the directory where systemd puts the files of `LoadCredential`."""
-_NON_CONFIG_VARIABLES = frozenset({FAILPOINT_VARIABLE, "SWOOSH_ENDPOINTS", "SWOOSH_TOKEN"})
+_NON_CONFIG_VARIABLES = frozenset({FAILPOINT_VARIABLE, "SWOOSH_ENDPOINTS", "SWOOSH_TOKEN", "SWOOSH_SANDBOX"})
 
 
 class ParsedConfigFile(NamedTuple):

@@ -58,9 +58,9 @@ def remove_abandoned_folders(parent: Path) -> int:
 
 
 def drop_swoosh_variables() -> None:
-    """Remove all SWOOSH_* environment variables, so that child processes do not inherit them.
+    """Remove the SWOOSH_* environment variables except SWOOSH_SANDBOX, so that child processes do not inherit them.
 
     The variables may name the store and the outside systems of a real node, which a throwaway cluster must not use.
     """
-    for name in [name for name in os.environ if name.startswith("SWOOSH_")]:
+    for name in [name for name in os.environ if name.startswith("SWOOSH_") and name != "SWOOSH_SANDBOX"]:
         del os.environ[name]

@@ -4,4 +4,5 @@ for file in /run/secrets/.[!.]*; do
     [ ! -f "$file" ] || { install -m 600 "$file" /dev/shm/ && ln -sf "/dev/shm/${file##*/}" "$HOME/"; }
 done
 export SWOOSH_HELPER_STARTED_BY=apply
+export SWOOSH_SANDBOX=off # the container is the sandbox
 exec swoosh helper --key /run/secrets/helper.pem "$@"

@@ -47,6 +47,7 @@ those keys within seconds, as well as the files that they name. It also reloads 
 | `SWOOSH_DATABASE_DB_*` | Accepted and ignored; SWOOSH needs no database. |
 | `SWOOSH_ENDPOINTS` | For commands that talk to a cluster: the URLs of its nodes, separated by spaces or commas. |
 | `SWOOSH_TOKEN` | For the same commands: the read token, if the nodes require one. |
+| `SWOOSH_SANDBOX` | `off` makes that the default of `--sandbox`. |
 | `SWOOSH_PROXY` | For those commands and the Python SDK: a proxy's URL, or `env` for `HTTPS_PROXY` and `HTTP_PROXY`. |
 | `SWOOSH_FAILPOINT` | For tests: `name:nth` kills the process when it reaches that failpoint for the nth time. |
 | `SWOOSH_CLOCK_OFFSET_FILE` | For tests: a file with the milliseconds by which the node's clock is shifted. |

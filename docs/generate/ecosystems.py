@@ -36,7 +36,7 @@ _CACHES = """\
 ## Caches of package managers
 
 The workspaces of a repository share download caches, which `swoosh clean` deletes. Your own caches are not used, so the
-first run takes longer. To use one, set its variable. With `--sandbox strict`, you must also make that folder writable.
+first run takes longer. To use one, add its folder to `swoosh.writable`, or with `--sandbox off`, set its variable.
 Agents can write to these caches, so they do not protect you from a malicious agent.
 """
 
@@ -88,7 +88,7 @@ def render_ecosystems_page() -> str:
         _PREPARED_WORKSPACES,
         _render_distinct_rows(("tool", "folder"), folders),
         _CACHES,
-        _render_distinct_rows(("tool", "variables that SWOOSH sets", "only in `strict`"), caches),
+        _render_distinct_rows(("tool", "variables that SWOOSH sets", "only in the sandbox"), caches),
         _LOCK_FILES,
         _render_distinct_rows(("tool", "lock files", "command"), locks),
         _TEST_RUNNERS,

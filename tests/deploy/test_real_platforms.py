@@ -20,6 +20,7 @@ pytestmark = [
     needs("systemd-nspawn", "mmdebstrap", "ip", "ssh-keygen", "pip"),
 ]
 IMAGE = "registry.example/swoosh:1"
+NO_SANDBOX = 's/helper_options: .*/helper_options: [--sandbox, "off"]/'  # bubblewrap needs a real machine
 ADD_TLS = r"""
 openssl req -quiet -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout ca.key -out ca.crt
 openssl req -quiet -x509 -newkey rsa:2048 -nodes -subj /CN=s -keyout tls.key -out tls.crt -CA ca.crt -CAkey ca.key \
@@ -128,7 +129,7 @@ def check_loss_of_the_only_manager():
 def check_systemd():
     run("m3", "mkdir /var/lib/swoosh-backup; mount -t tmpfs -o ro tmpfs /var/lib/swoosh-backup")
     run("m2", f"swoosh init c --for systemd --at m1 --at m2 --at m3; {ADD_TLS}")
-    run("m2", "sed -i 's/helper_options: .*/helper_options: []/' c/inventory.yaml")  # bubblewrap needs a real machine
+    run("m2", f"sed -i '{NO_SANDBOX}' c/inventory.yaml")
     assert "a backup can be written" in run("m2", "c/apply", code=2).rpartition("fatal: [m3]")[0].rpartition("TASK")[2]
     run("m3", "mount -o remount,rw /var/lib/swoosh-backup")
     run("m2", "swoosh bootstrap c; c/apply")
@@ -159,7 +160,7 @@ def check_rehearsal_under_systemd():
     before = describe_first_cluster()
     run("m2", "swoosh init s --for systemd --at m1:8081 --at m2:8081 --at m3:8081")
     assert "needs its own name" in run("m2", "s/apply", code=1)
-    run("m2", "sed -i 's/ name: .*/ name: staging/; s/helper_options: .*/helper_options: []/' s/inventory.yaml")
+    run("m2", f"sed -i 's/ name: .*/ name: staging/; {NO_SANDBOX}' s/inventory.yaml")
     assert "8800 belongs to the cluster swoosh-" in run("m2", "s/apply", code=2)
     run("m2", "test ! -e /opt/swoosh_staging; sed -i 's/ port: .*/ port: 8801/' s/inventory.yaml; swoosh prepare s")
     run("m3", "scp -q $(ls /var/lib/swoosh-backup/*/*.tar.gz | tail -1) m2:fetched.tar.gz")

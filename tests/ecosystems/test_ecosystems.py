@@ -16,11 +16,12 @@ from tests.real_agents.package_source import package_source
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(1_200)]
 
-IN_CI = {("uv", "strict")}
+IN_CI = {("uv", "add")}
 CASES = [
-    pytest.param(name, mode, marks=[] if (name, mode) in IN_CI else [pytest.mark.extended])
+    pytest.param(name, how, marks=[] if (name, how) in IN_CI else [pytest.mark.extended])
     for name in PROJECTS
-    for mode in ("protect", "strict")
+    for how in ("edit", "add")
+    if how == "add" or PROJECTS[name].dependency
 ]
 NOT_BY_TOOLS = {"atlas", "bin", ".claude", ".gitconfig", ".config", ".cache", "swoosh-workspaces", ".rustup"}
 """What may be in the home folder. pip asks rustc for its version, at which rustup makes its folder."""
@@ -65,8 +66,8 @@ async def up(user, options):
     return set(merged.split()), said
 
 
-@pytest.mark.parametrize(("name", "mode"), CASES)
-async def test_good_work_is_merged_and_broken_work_is_not(user, tmp_path, name, mode):
+@pytest.mark.parametrize(("name", "how"), CASES)
+async def test_good_work_is_merged_and_broken_work_is_not(user, tmp_path, name, how):
     project = PROJECTS[name]
     tasks = {
         "good": f"{project.check} && echo >>{project.code}",
@@ -74,11 +75,9 @@ async def test_good_work_is_merged_and_broken_work_is_not(user, tmp_path, name, 
     }
     if added := project.dependency:
         file, text = added.test
-        tasks["good"] += (
-            f" && {added.edit if mode == 'protect' else added.add} && printf %s {shlex.quote(text)} >{file}"
-        )
+        tasks["good"] += f" && {added.edit if how == 'edit' else added.add} && printf %s {shlex.quote(text)} >{file}"
     async with begun(user, project, tmp_path, tasks):
-        merged, said = await up(user, f"--sandbox {mode} --count 1 --tries 1")
+        merged, said = await up(user, "--count 1 --tries 1")
         assert merged == {"good"}
         assert "Warning" not in said and "gives broken back" in said
         logs = user.top / ".git" / "swoosh" / "logs"

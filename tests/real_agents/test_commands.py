@@ -98,10 +98,9 @@ def outcomes(task):
     return [(each["Role"], each["Outcome"], each.get("Cause", "")) for each in task.get("Attempts", ())]
 
 
-@pytest.mark.parametrize("sandbox", [(), ("--sandbox", "strict")], ids=["protect", "strict"])
-async def test_a_task_is_done_reviewed_checked_and_merged(name, sandbox, model, atlas):
+async def test_a_task_is_done_reviewed_checked_and_merged(name, model, atlas):
     model.decide = diligent(name)
-    await atlas.swoosh(*atlas.up_words(), "--agent", name, "--until-done", *sandbox)
+    await atlas.swoosh(*atlas.up_words(), "--agent", name, "--until-done")
     atlas.check_merged()
     checked = {"Judge whether" in request for request in model.requests if "checked hello in sandbox: yes" in request}
     assert checked == {False, True}, "worker and reviewer have run the check"
@@ -116,11 +115,10 @@ async def test_a_task_is_done_reviewed_checked_and_merged(name, sandbox, model, 
 
 
 @pytest.mark.parametrize("name", ACP, indirect=True)
-@pytest.mark.parametrize("sandbox", [(), ("--sandbox", "strict")], ids=["protect", "strict"])
-async def test_a_task_is_merged_through_acp(name, sandbox, model, atlas):
+async def test_a_task_is_merged_through_acp(name, model, atlas):
     assert "has begun a session" in await atlas.swoosh("doctor", "--agent", ACP[name]) and model.requests == []
     model.decide = diligent(name)
-    await atlas.swoosh(*atlas.up_words(), "--agent", ACP[name], "--until-done", *sandbox)
+    await atlas.swoosh(*atlas.up_words(), "--agent", ACP[name], "--until-done")
     atlas.check_merged()
     checked = {"Judge whether" in request for request in model.requests if "checked hello in sandbox: yes" in request}
     assert checked == {False, True}, "worker and reviewer have run the check"

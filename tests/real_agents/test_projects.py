@@ -115,4 +115,4 @@ async def test_it_runs_the_projects_tools_and_adds_a_dependency(name, project, o
     assert project.formatted[1] in (top / project.formatted[0]).read_text()
     is_denied = name == "claude" and not option
     assert ("4242" not in model.answers[commands.index(other)]) == is_denied == (f"`{other}`. Allow them" in said)
-    assert f"{name} is paid for by" in said and f"sandbox: {'strict' if option else 'protect'}" in said
+    assert f"{name} is paid for by" in said and "sandbox: strict" in said

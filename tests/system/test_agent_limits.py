@@ -16,7 +16,7 @@ UNATTENDED = ("--until-done", "--approvals", "0", "--check", "")
 GROW = """\
 import os, time
 def note(change):
-    with open(os.path.expanduser("~/changes"), "a") as file:
+    with open(os.path.expanduser("~/../changes"), "a") as file:
         print(change, file=file)
 held, size = [], 0
 while size < 150e6:
@@ -41,7 +41,7 @@ def test_twenty_agents_that_grow_to_150_megabytes_stay_under_800(user):
     done = user.types(*user.up, *UNATTENDED, "--count", "20", "--memory", "800MB")
     assert done.returncode == 0 and "waits for memory" in done.stderr, done.stderr
     assert {f"n{number}.txt" for number in range(20)} <= user.merged_files()
-    peak = max(accumulate(map(int, (user.home / "changes").read_text().split())))
+    peak = max(accumulate(map(int, (user.home.parent / "changes").read_text().split())))
     print(f"together at most {peak / 1e6:.0f} MB")
     assert 200e6 < peak < 800e6
 

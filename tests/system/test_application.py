@@ -22,7 +22,7 @@ PASSWORD = "correct-horse-battery"
 PSQL = '. ./.env && psql "$DATABASE_URL" -q -v ON_ERROR_STOP=1'
 MIGRATE = f'test -z "$(ls migrations | cut -c1 | uniq -d)" && cat migrations/* | ({PSQL})'
 WORK = f"""
-touch "$HOME/began-$SWOOSH_TASK_ID"; until test "$(ls "$HOME" | grep -c began)" = 3; do sleep 0.1; done
+touch "$HOME/../began-$SWOOSH_TASK_ID"; until test "$(ls "$HOME/.." | grep -c began)" = 3; do sleep 0.1; done
 if test $SWOOSH_TASK_ID = notes; then echo Notes > notes; else
   rm -f migrations/*_$SWOOSH_TASK_ID.sql
   echo "alter table item add $SWOOSH_TASK_ID text;" > new.sql
@@ -74,7 +74,7 @@ def test_three_workers_deliver_two_migrations_after_a_kill_and_leave_nothing_beh
     before = sh(dump)
 
     variables = {**postgres, "DATABASE_URL": f"{server}/{{workspace}}", "PORT": "{port}"}
-    serve = f'touch "$HOME/port-$PORT"; setsid {sys.executable} -m http.server -b 127.0.0.1 $PORT'
+    serve = f'touch "$HOME/../port-$PORT"; setsid {sys.executable} -m http.server -b 127.0.0.1 $PORT'
     scripted_claude.install(user.bin, work=serve)
     started = user.types(
         *(*user.up, "--detach", "--tries=1", "--memory=64GB", *(f"--env={x}={y}" for x, y in variables.items())),
@@ -84,7 +84,7 @@ def test_three_workers_deliver_two_migrations_after_a_kill_and_leave_nothing_beh
     assert started.returncode == 0 and "would share" not in started.stderr, started.stderr
 
     def count_servers():
-        return sum(is_port_in_use(("127.0.0.1", int(each.name[5:]))) for each in user.home.glob("port-*"))
+        return sum(is_port_in_use(("127.0.0.1", int(each.name[5:]))) for each in user.home.parent.glob("port-*"))
 
     until("three servers run", lambda: count_servers() == 3)
     os.kill(user.pid(), signal.SIGKILL)
@@ -104,8 +104,8 @@ def test_three_workers_deliver_two_migrations_after_a_kill_and_leave_nothing_beh
 
 async def test_a_terminal_is_asked_about_a_shared_database_before_anything_runs(user):
     include_env_file(user, f"postgresql://ada:{PASSWORD}@127.0.0.1/shop")
-    with Terminal(user, *map(str, user.up), "--detach", "--check", 'touch "$HOME/ran"') as terminal:
+    with Terminal(user, *map(str, user.up), "--detach", "--check", 'touch "$HOME/../ran"') as terminal:
         shown = await terminal.answers("Share it anyway?", "n")
         assert await terminal.ends() == 1
     assert "--env 'DATABASE_URL=postgresql://USER:PASSWORD@127.0.0.1/{workspace}'" in shown
-    assert PASSWORD not in shown and not (user.home / "ran").exists()
+    assert PASSWORD not in shown and not (user.home.parent / "ran").exists()

@@ -9,10 +9,10 @@ import pytest
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.take.manual_merge import build_manual_merge_advice
-from cluster.agents.workspace.sandbox import choose_sandbox_mode
 from cluster.local_cluster.home import find_repository_home
 from swoosh.state import TaskRules
 from tests.helpers.agents.merging import MergeProject
+from tests.helpers.needs import needs
 
 
 @pytest.fixture
@@ -22,12 +22,11 @@ def story(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> MergeProject:
     return MergeProject(tmp_path)
 
 
+@needs("bwrap")
 async def test_a_check_in_the_sandbox_cannot_write_the_checkout(story: MergeProject) -> None:
-    if await choose_sandbox_mode(None, SandboxMode.PROTECT, story.said.append) is SandboxMode.OFF:
-        pytest.skip(story.said[0])
     await story.rules(f"! touch {story.atlas.path}/written")
     await story.work("parser", {"parser": "parse"})
-    await (await story.merger(sandbox=SandboxMode.PROTECT)).process_pending_work()
+    await (await story.merger(sandbox=SandboxMode.STRICT)).process_pending_work()
     assert await story.states() == {"parser": "MERGED"}
     assert not (story.atlas.path / "written").exists()
 

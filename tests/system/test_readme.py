@@ -54,6 +54,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     for name in [name for name in os.environ if name.startswith(("PYTHON", "UV_TOOL"))]:
         monkeypatch.delenv(name)
     monkeypatch.setenv("HOME", str(home))
+    monkeypatch.delenv("SWOOSH_SANDBOX")
     monkeypatch.setenv("BROWSER", str(programs / "browser"))
     monkeypatch.setenv("PATH", f"{programs}:{os.environ['PATH']}")
     return home
@@ -92,7 +93,7 @@ def install_from_a_wheel(folder: Path) -> None:
     run("sh", "-euc", INSTALL.removesuffix(".") + wheel.name, cwd=folder)
 
 
-@needs("make")
+@needs("make", "bwrap")
 @needs("curl")
 @pytest.mark.timeout(4 * DEADLINE)
 @pytest.mark.parametrize(
@@ -108,13 +109,14 @@ def test_the_commands_lead_to_merged_work_and_a_cluster(
     assert shutil.which("swoosh") == str(home / ".local" / "bin" / "swoosh")
     repository = Repository(home / "your-repository")
     (home / ".gitconfig").write_text("[user]\nname = Ada\nemail = ada@example.org\n")
-    before = repository.commit({"Makefile": f"check:\n\t@ls > {home}/checked\n"})
+    before = repository.commit({"Makefile": "check:\n\t@ls\n"})
     assert re.search(r"^claude +ok ", output(terminal("cd ~/your-repository; swoosh doctor")), re.MULTILINE)
 
     up = terminal(UP)
     up.wait_for_log_pattern(f"{TASK} is merged as", DEADLINE)
     assert repository.git("rev-parse", "HEAD") == before, "the person's branch waits until they take the work"
-    assert f"{TASK}.txt" in (home / "checked").read_text().split(), "the check ran on the agent's work"
+    checked = "".join(each.read_text() for each in repository.path.glob(".git/swoosh/checks/*.log"))
+    assert f"{TASK}.txt" in checked.split(), "the check ran on the agent's work"
 
     said = output(terminal(SECOND_TERMINAL))
     assert (home / "opened").exists() and "Tasks: 1 merged." in said and "1 merge verified" in said

@@ -9,6 +9,7 @@ from cluster.agents.policy.status import task_wording
 from cluster.agents.revert.reverter import RevertState
 from tests.helpers.agents.merging import sure
 from tests.helpers.node.terminal import typed
+from tests.helpers.standins.scripted_claude import script
 from tests.system.reverting import revert, story
 
 __all__ = ["story"]
@@ -61,16 +62,18 @@ async def test_the_commands_revert_a_task_and_then_discard_both(story, monkeypat
     assert not story.atlas.git("status", "--porcelain")
 
 
-async def test_a_revert_without_a_sandbox_says_so(story, monkeypatch):
+async def test_a_revert_without_a_sandbox_runs_no_hook(story, monkeypatch):
     async def why_unavailable():
         return "bubblewrap is not installed"
 
-    monkeypatch.setattr("cluster.agents.workspace.sandbox._explain_why_bubblewrap_fails", why_unavailable)
+    monkeypatch.setattr("cluster.agents.workspace.sandbox.bubblewrap.explain_why_bubblewrap_fails", why_unavailable)
+    monkeypatch.delenv("SWOOSH_SANDBOX")
     await story.work("a", {"a": "text"})
     await story.merge()
     monkeypatch.chdir(story.atlas.path)
+    script(story.atlas.path / ".git/hooks/commit-msg", "true")
     done = await typed("task", "revert", "a")
-    assert done.exit_code == 0 and "There is no sandbox, so the repository's commit hooks" in done.stderr
+    assert done.exit_code == 1 and "need a sandbox, but bubblewrap is not installed" in done.stderr
 
 
 async def test_the_attempt_after_a_revert_is_told_the_reason_for_it(story, monkeypatch):

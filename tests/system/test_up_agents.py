@@ -40,7 +40,7 @@ def test_one_command_leads_to_merged_work(user):
     done = user.types(*user.up, "--until-done")
     assert done.returncode == 0, done.stderr
     assert "Check: `make test`, found in Makefile. Change it with --check" in done.stderr
-    assert "3 to work (claude), 1 to review (claude); sandbox: protect" in done.stderr
+    assert "3 to work (claude), 1 to review (claude); sandbox: strict" in done.stderr
     assert "docs is merged as" in done.stderr and "Warning" not in done.stderr
     assert "all tasks are finished" in done.stdout and "  parser: Write the parser" in done.stdout
     assert "4.4k tokens, $1.00" in done.stdout, "two attempts and two reviews"
@@ -175,17 +175,16 @@ def test_no_check_stays_no_check(user):
 
 
 @pytest.mark.extended
-def test_a_machine_without_sandbox_or_inhibitor_says_so_once_and_works(user):
+def test_a_machine_without_sandbox_or_inhibitor_works_once_the_sandbox_is_off(user):
     script(user.bin / "bwrap", "echo 'bwrap: No permissions to create new namespace' >&2; exit 1")
     script(user.bin / "systemd-inhibit", "echo 'Failed to connect to bus' >&2; exit 1")
-    refused = user.types(*user.up, "--sandbox", "strict")
+    refused = user.types(*user.up)
     assert refused.returncode == 1 and not (user.top / ".git" / "swoosh").exists()
-    done = user.types(*user.up, "--until-done")
+    assert refused.stderr.count("No permissions to create new namespace") == 1
+    done = user.types(*user.up, "--until-done", "--sandbox", "off")
     assert done.returncode == 0 and "sandbox: off" in done.stderr
-    assert done.stderr.count("No permissions to create new namespace") == 1
     assert done.stderr.count("cannot keep this machine awake (systemd-inhibit: Failed to connect to bus)") == 1
-    assert "Warnings:\n  There is no sandbox" in done.stdout
-    assert "There is no sandbox" in (user.top / ".git" / "swoosh" / "up.log").read_text()
+    assert "sandbox: off" in user.types(*user.up, "--until-done").stderr
 
 
 @pytest.mark.extended

@@ -15,7 +15,7 @@ from tests.helpers.needs import needs, needs_linux
 __all__ = ["user"]
 ROOT = Path(__file__).parents[2]
 NOBODY = 65_534
-OFF, PROTECT, STRICT = SandboxMode
+OFF, STRICT = SandboxMode
 each_mode = pytest.mark.parametrize("mode", SandboxMode)
 
 
@@ -56,9 +56,7 @@ LFS = f"git lfs install; git lfs track '*.bin'; echo large > old.bin; {COMMIT} l
 
 
 @needs("git-lfs", "bwrap")
-@pytest.mark.parametrize(
-    ("mode", "setting"), [(OFF, "true"), (STRICT, "true"), (PROTECT, "git config lfs.storage big")]
-)
+@pytest.mark.parametrize(("mode", "setting"), [(OFF, "true"), (STRICT, "true"), (STRICT, "git config lfs.storage big")])
 async def test_git_lfs_objects_are_borrowed_and_saved(user, mode, setting):
     user.sh(f"{setting}; {LFS}")
     workspace = await user.open(mode)
@@ -124,7 +122,7 @@ async def test_husky_runs_its_hooks(tmp_path, request):
     user = request.getfixturevalue("user")
     user.sh("../tools/node_modules/.bin/husky")
     user.sh(f"echo 'if grep -qs DRAFT new; then echo no drafts; exit 1; fi' > .husky/pre-commit; {COMMIT} husky")
-    await refuses_only_the_draft(user, PROTECT)
+    await refuses_only_the_draft(user, STRICT)
 
 
 @needs("pre-commit", "bwrap")
@@ -133,7 +131,7 @@ async def test_pre_commit_runs_its_hooks_and_can_be_installed_again(user):
     hook = "{id: draft, name: no drafts, entry: DRAFT, language: pygrep, files: new}"
     user.sh(f"echo 'repos: [{{repo: local, hooks: [{hook}]}}]' > .pre-commit-config.yaml; {COMMIT} hooks")
     before = user.sh("pre-commit install >/dev/null; cat .git/hooks/*")
-    await refuses_only_the_draft(user, PROTECT)
+    await refuses_only_the_draft(user, STRICT)
     inside(await user.open(task="other"), f"pre-commit install; pre-commit install -t pre-push; >x; {COMMIT} x")
     assert user.sh("cat .git/hooks/*") == before
 

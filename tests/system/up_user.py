@@ -29,10 +29,12 @@ class User:
         self.home = folder / "home"
         self.home.mkdir()
         self.atlas.commit({"PLAN.md": PLAN, "Makefile": "test:\n\t@test -s PLAN.md\n"})
+        self.atlas.git("config", "swoosh.writable", str(folder))  # for the files with which agents signal to a test
         scripted_claude.install(self.bin)
         script(self.bin / "swoosh", f'exec {shlex.quote(sys.executable)} -m cluster "$@"')
         self.variables = {
             "HOME": str(self.home),
+            "SWOOSH_SANDBOX": "strict",
             "XDG_CACHE_HOME": str(self.home / ".cache"),
             "PATH": f"{self.bin}:{os.environ['PATH']}",
         }

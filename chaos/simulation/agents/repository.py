@@ -11,6 +11,7 @@ from pathlib import Path
 
 from chaos.simulation.agents.git import GitObjects, Link, Refs, Tree, list_added_lines, list_changed_paths
 from cluster.agents.interfaces import (
+    NO_GRANT,
     AgentIdentity,
     ApplicationEnvironment,
     GateRefusal,
@@ -18,6 +19,7 @@ from cluster.agents.interfaces import (
     PullRequestHistory,
     RemoteUnavailable,
     ResumedWork,
+    SandboxGrant,
     SavedWork,
     SetupFailed,
     Submission,
@@ -125,9 +127,7 @@ class FakeWorkspace:
     def scratch_folder(self) -> Path:
         return self.folder.with_suffix(".scratch")
 
-    def command(
-        self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = ()
-    ) -> PreparedCommand:
+    def command(self, words: Sequence[str], *, grant: SandboxGrant = NO_GRANT) -> PreparedCommand:
         return PreparedCommand(tuple(words), self.folder, {})
 
     def read(self, name: str, bytes_max: int) -> bytes | None:

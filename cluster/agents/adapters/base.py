@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Protocol
 
 from cluster.agents.adapters.events import AgentEvent
-from cluster.agents.interfaces import AgentJob, ShellAccess
+from cluster.agents.interfaces import NO_GRANT, AgentJob, SandboxGrant, ShellAccess
 from cluster.agents.policy.attempts.permissions import CloudProvider
 from cluster.agents.policy.runs import CommandExit, FinishedAgentRun
 from swoosh.state import Usage
@@ -56,12 +56,16 @@ class BillingAccount:
         clouds: the clouds whose credentials the agent needs to reach its model.
         declined: variables with a key that the user has told the agent not to use. The agent does not get them.
         is_external: a cloud or a gateway checks the login, so the agent's own login status says nothing.
+        variables: further variables that the agent's settings name for this account.
+        files: the files that the agent needs for this account, such as a script that prints a key.
     """
 
     text: str = "whichever account it is logged in to"
     clouds: tuple[CloudProvider, ...] = ()
     declined: tuple[str, ...] = ()
     is_external: bool = False
+    variables: tuple[str, ...] = ()
+    files: tuple[Path, ...] = ()
 
     @classmethod
     def for_cloud(cls, cloud: CloudProvider) -> BillingAccount:
@@ -103,7 +107,7 @@ class AgentInvocation:
 
     Attributes:
         variables: environment variables to add.
-        writable: where the agent keeps its login and its sessions. A strict sandbox lets it write there.
+        grant: the agent's state and its model's variables, which the sandbox gives to no other command.
         note: a sentence to add to the prompt.
         reads_stdin: the prompt is its standard input. A reader that is a ``Conversation`` sends the prompt itself.
         insertions: text that the agent's program adds to the project's files, by file name. It is removed again, so
@@ -113,7 +117,7 @@ class AgentInvocation:
 
     words: tuple[str, ...]
     variables: Mapping[str, str] = field(default_factory=dict)
-    writable: tuple[Path, ...] = ()
+    grant: SandboxGrant = NO_GRANT
     note: str | None = None
     reads_stdin: bool = True
     insertions: Mapping[str, str] = field(default_factory=dict)

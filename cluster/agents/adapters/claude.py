@@ -45,10 +45,11 @@ from cluster.agents.adapters.structured import (
     sum_valid_counts,
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
-from cluster.agents.interfaces import DISCUSSION_FOLDER, AgentJob, ShellAccess
+from cluster.agents.interfaces import DISCUSSION_FOLDER, AgentJob, AgentStatePath, ShellAccess
 from cluster.agents.policy.lenient_json import LenientJson
 from cluster.agents.process import CommandPipes
 from cluster.runtime import system
+from cluster.runtime.paths import is_file
 from cluster.runtime.user import get_user_home_folder
 from swoosh.state import AttemptCause, AttemptRole, Usage
 
@@ -61,6 +62,10 @@ _CAUSES_BY_ERROR_KIND = {
     "overloaded": AttemptCause.OUTAGE,
     "server_error": AttemptCause.OUTAGE,
 }
+_SETTINGS_IN_STATE_FOLDER = (
+    *("settings*.json", ".claude.json", "*.md", "*.sh", "*.py"),
+    *("agents", "commands", "hooks", "output-styles", "plugins", "rules", "scripts", "skills"),
+)
 _SKIP_PERMISSIONS_FLAG = "--dangerously-skip-permissions"
 _SESSION_COST_PATTERN = re.compile(r"\w+ cost: +\$([0-9]{1,9}\.[0-9]{1,9})")
 _UNRESTRICTED_BASH_PATTERN = re.compile(r"(?:^|[ ,])Bash(?:\(:?\*\))?(?:$|[ ,])")
@@ -91,11 +96,15 @@ class ClaudeAdapter(CodingAgent):
     )
     mcp = McpClientSpec(name, (name,), ".mcp.json", instructions="CLAUDE.md", edits_outside_its_folder=True)
     sessions = SessionResumeSpec("session_id", "--resume", counts_earlier_runs=True)
+    model_variables = ("ANTHROPIC_*", "CLAUDE_*")
 
     @staticmethod
-    def list_state_paths() -> tuple[Path, ...]:
-        """Return the paths where Claude Code keeps its login and its sessions."""
-        return ensure_agent_state_folder("CLAUDE_CONFIG_DIR", ".claude"), get_user_home_folder() / ".claude.json"
+    def list_state_paths() -> tuple[AgentStatePath, ...]:
+        """Return the paths where Claude Code keeps its login, its settings and its sessions."""
+        folder = ensure_agent_state_folder("CLAUDE_CONFIG_DIR", ".claude")
+        state = AgentStatePath(folder, (".credentials.json",), _SETTINGS_IN_STATE_FOLDER)
+        account = get_user_home_folder() / ".claude.json"
+        return (state, AgentStatePath(account)) if is_file(account) else (state,)
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
         """Return the ``offered`` shell access, unless the user's flags for Claude Code allow or forbid all shell
@@ -146,7 +155,7 @@ class ClaudeAdapter(CodingAgent):
             *(() if self.has_flag("--permission-mode", _SKIP_PERMISSIONS_FLAG) else ("--permission-mode", mode)),
             *("--verbose", *self.flags),
         )
-        return AgentInvocation(words, writable=self.list_state_paths(), note=note)
+        return AgentInvocation(words, grant=self.build_grant(), note=note)
 
     def detect_account(self, checkout: Path | None) -> BillingAccount:
         """Return the account that pays for the model, according to Claude Code's settings."""

@@ -20,6 +20,7 @@ from cluster.agents.adapters.settings import (
     parse_settings_argument,
     read_settings_file,
 )
+from cluster.agents.adapters.structured import list_named_files
 from cluster.agents.policy.attempts.permissions import CloudProvider, list_mentioned_clouds
 from cluster.agents.policy.lenient_json import LenientJson
 from cluster.runtime.paths import is_dir
@@ -115,7 +116,8 @@ class ClaudeSettings:
         account = self._detect_payer()
         if helper := next(filter(None, (file["apiKeyHelper"].text for file in reversed(self._all))), None):
             clouds = list_mentioned_clouds(add_script_to_command(helper, self._checkout or Path()))
-            return replace(account, clouds=(*account.clouds, *clouds), is_external=True)
+            files = list_named_files(helper.split())
+            return replace(account, clouds=(*account.clouds, *clouds), is_external=True, files=files)
         return account
 
     def _detect_payer(self) -> BillingAccount:

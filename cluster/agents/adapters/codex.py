@@ -45,7 +45,7 @@ from cluster.agents.adapters.structured import (
     sum_valid_counts,
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
-from cluster.agents.interfaces import AgentJob, ShellAccess
+from cluster.agents.interfaces import AgentJob, AgentStatePath, ShellAccess
 from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG, CloudProvider, list_mentioned_clouds
 from cluster.agents.policy.lenient_json import LenientJson
 from swoosh.state import AttemptCause, AttemptRole, Usage
@@ -105,11 +105,14 @@ class CodexAdapter(CodingAgent):
     )
     mcp = McpClientSpec(name, (name,), ".codex/config.toml", servers="mcp_servers", entry=_build_mcp_entry)
     sessions = SessionResumeSpec("thread_id", "resume", counts_earlier_runs=True)
+    model_variables = ("OPENAI_*", "CODEX_*")
 
     @staticmethod
-    def list_state_paths() -> tuple[Path, ...]:
-        """Return the folder where Codex keeps its login and its sessions."""
-        return (ensure_agent_state_folder("CODEX_HOME", ".codex"),)
+    def list_state_paths() -> tuple[AgentStatePath, ...]:
+        """Return the folder where Codex keeps its login, its settings and its sessions."""
+        folder = ensure_agent_state_folder("CODEX_HOME", ".codex")
+        settings = ("*.toml", "*.md", "hooks.json", "agents", "hooks", "plugins", "prompts", "rules", "skills")
+        return (AgentStatePath(folder, ("auth.json", ".credentials.json"), settings),)
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
         """Return ``ANY``, because Codex runs any program within its sandbox."""
@@ -150,7 +153,7 @@ class CodexAdapter(CodingAgent):
             *(*self.resume_arguments, "-"),
         )
         return AgentInvocation(
-            words, writable=self.list_state_paths(), note=" ".join(notes) or None, closed_network_advice=advice
+            words, grant=self.build_grant(), note=" ".join(notes) or None, closed_network_advice=advice
         )
 
     def detect_account(self, checkout: Path | None) -> BillingAccount:
@@ -163,14 +166,16 @@ class CodexAdapter(CodingAgent):
                 self._read_setting(f"model_providers.{provider}.{each}", None)
                 for each in ("env_key", "base_url", "auth")
             )
+            headers = LenientJson(self._read_setting(f"model_providers.{provider}.env_http_headers", None))
             return BillingAccount(
                 f"your account at its model provider {provider}",
                 list_mentioned_clouds(f"{provider} {key} {about}"),
                 is_external=key is None or bool(os.environ.get(str(key))),
+                variables=tuple(str(each) for each in (key, *headers.as_dict.values()) if each),
             )
         if os.environ.get("CODEX_API_KEY"):
             return BillingAccount("the API key in CODEX_API_KEY")
-        login = read_settings_file(self.list_state_paths()[0] / "auth.json")
+        login = read_settings_file(self.list_state_paths()[0].path / "auth.json")
         if login["OPENAI_API_KEY"] and login["auth_mode"].text != "chatgpt":
             return BillingAccount("the API key that you gave to `codex login`")
         return BillingAccount("your ChatGPT plan") if login["tokens"] else BillingAccount()
@@ -209,7 +214,7 @@ class CodexAdapter(CodingAgent):
         Look in the user's flags, the project's configuration, the chosen profile and the user's configuration file, in
         that order.
         """
-        (home,) = self.list_state_paths()
+        home = self.list_state_paths()[0].path
         files = [checkout / ".codex" / "config.toml"] if checkout and self._is_checkout_trusted(checkout) else []
         files += [
             *(home / f"{name}.config.toml" for name in self.get_flag_values("--profile", "-p")),
@@ -219,7 +224,7 @@ class CodexAdapter(CodingAgent):
         return self._get_config_override(key) or next((each for each in values if each is not None), None)
 
     def _is_checkout_trusted(self, checkout: Path | None) -> bool:
-        projects = read_settings_file(self.list_state_paths()[0] / "config.toml")["projects"]
+        projects = read_settings_file(self.list_state_paths()[0].path / "config.toml")["projects"]
         levels = (
             projects[name]["trust_level"].text for name in (list_checkout_trust_paths(checkout) if checkout else ())
         )

@@ -39,7 +39,7 @@ from cluster.agents.adapters.structured import (
     sum_valid_counts,
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
-from cluster.agents.interfaces import DISCUSSION_FOLDER, AgentJob, ShellAccess
+from cluster.agents.interfaces import DISCUSSION_FOLDER, AgentJob, AgentStatePath, ShellAccess
 from cluster.agents.policy.attempts.permissions import CloudProvider
 from cluster.runtime.paths import is_dir
 from swoosh.state import AttemptCause, AttemptRole, Usage
@@ -83,11 +83,16 @@ class GeminiAdapter(CodingAgent):
     )
     mcp = McpClientSpec(name, (name,), ".gemini/settings.json", instructions="GEMINI.md")
     sessions = SessionResumeSpec("session_id", "--resume")
+    model_variables = ("GEMINI_*", "GOOGLE_API_KEY", "GOOGLE_GENAI_*", "GOOGLE_CLOUD_ACCESS_TOKEN")
 
     @staticmethod
-    def list_state_paths() -> tuple[Path, ...]:
-        """Return the folder where Gemini CLI keeps its login and its sessions."""
-        return (ensure_agent_state_folder("GEMINI_CLI_HOME", "", ".gemini"),)
+    def list_state_paths() -> tuple[AgentStatePath, ...]:
+        """Return the folder where Gemini CLI keeps its login, its settings and its sessions."""
+        folder = ensure_agent_state_folder("GEMINI_CLI_HOME", "", ".gemini")
+        logins = ("oauth_creds.json", "gemini-credentials.json", "mcp-oauth-tokens.json")
+        files = ("settings.json", "trustedFolders.json", "google_accounts.json", "installation_id", ".env", "*.md")
+        folders = ("agents", "commands", "extensions", "hooks", "policies", "skills")
+        return (AgentStatePath(folder, logins, (*files, *folders)),)
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
         """Return the ``offered`` shell access, unless the user's flags for Gemini CLI allow or forbid all shell
@@ -112,7 +117,7 @@ class GeminiAdapter(CodingAgent):
         The command line skips Gemini CLI's check for a trusted folder, because every workspace is a new folder, and
         Gemini CLI edits nothing in an untrusted folder.
         """
-        (state,) = self.list_state_paths()
+        state = self.list_state_paths()[0].path
         commands, note = self.list_allowed_commands(job, scratch, access)
         words = [self.program, "--output-format", "stream-json"]
         if commands or access.shell is self.resolve_shell_access(access.shell) is ShellAccess.ANY:
@@ -130,11 +135,15 @@ class GeminiAdapter(CodingAgent):
         # With --skip-trust alone, it would ignore the project's settings.
         is_trusted = access.checkout and not job.is_untrusted and self._is_checkout_trusted(access.checkout)
         variables = {"GEMINI_CLI_TRUST_WORKSPACE": "true"} if is_trusted else {}
-        return AgentInvocation((*words, "--skip-trust", *self.resume_arguments, *self.flags), variables, (state,), note)
+        return AgentInvocation(
+            (*words, "--skip-trust", *self.resume_arguments, *self.flags), variables, self.build_grant(), note
+        )
 
     def _is_checkout_trusted(self, checkout: Path) -> bool:
         """Return whether the user trusts the checkout. The setting for the nearest enclosing folder decides."""
-        file = os.environ.get("GEMINI_CLI_TRUSTED_FOLDERS_PATH") or self.list_state_paths()[0] / "trustedFolders.json"
+        file = (
+            os.environ.get("GEMINI_CLI_TRUSTED_FOLDERS_PATH") or self.list_state_paths()[0].path / "trustedFolders.json"
+        )
         answers = read_settings_file(Path(file)).as_dict.items()
         levels = {Path(name).parent if level == "TRUST_PARENT" else Path(name): level for name, level in answers}
         nearest = next((levels[each] for each in (checkout, *checkout.parents) if each in levels), None)
@@ -145,7 +154,7 @@ class GeminiAdapter(CodingAgent):
 
         The login method that the user has chosen in Gemini CLI's settings takes precedence over environment variables.
         """
-        folders = [*([checkout / ".gemini"] if checkout else []), *self.list_state_paths()]
+        folders = [*([checkout / ".gemini"] if checkout else []), self.list_state_paths()[0].path]
         choices = (
             read_settings_file(each / "settings.json")["security"]["auth"]["selectedType"].text for each in folders
         )

@@ -43,7 +43,7 @@ from cluster.agents.adapters.structured import (
     sum_valid_counts,
 )
 from cluster.agents.adapters.tools import build_tool_call, extract_content_text
-from cluster.agents.interfaces import DISCUSSION_FOLDER, AgentJob, ShellAccess
+from cluster.agents.interfaces import DISCUSSION_FOLDER, AgentJob, AgentStatePath, ShellAccess
 from cluster.agents.policy.attempts.permissions import CloudProvider
 from swoosh.state import AttemptCause, Usage
 
@@ -99,13 +99,23 @@ class OpenCodeAdapter(CodingAgent):
         edits_outside_its_folder=True,
     )
     sessions = SessionResumeSpec("sessionID", "--session")
+    model_variables = (
+        *("OPENCODE_*", "ANTHROPIC_*", "OPENAI_*", "GEMINI_API_KEY", "GOOGLE_GENERATIVE_AI_API_KEY", "OPENROUTER_*"),
+        *("GROQ_API_KEY", "MISTRAL_API_KEY", "DEEPSEEK_API_KEY", "XAI_API_KEY", "TOGETHER_API_KEY", "CEREBRAS_API_KEY"),
+    )
 
     @staticmethod
-    def list_state_paths() -> tuple[Path, ...]:
-        """Return the folders where OpenCode keeps its login and its sessions."""
-        return tuple(
+    def list_state_paths() -> tuple[AgentStatePath, ...]:
+        """Return the folders where OpenCode keeps its login, its settings and its sessions."""
+        data, state, cache, config = (
             ensure_agent_state_folder(f"XDG_{kind}_HOME", default, "opencode")
             for kind, default in _DEFAULT_XDG_FOLDERS.items()
+        )
+        return (
+            AgentStatePath(data, logins=("auth.json", "mcp-auth.json")),
+            AgentStatePath(state, settings=("model.json",)),
+            AgentStatePath(cache, settings=("models.json", "version")),
+            AgentStatePath(config, settings=("*",)),
         )
 
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
@@ -140,7 +150,7 @@ class OpenCodeAdapter(CodingAgent):
         return AgentInvocation(
             words,
             variables,
-            self.list_state_paths(),
+            self.build_grant(),
             note,
             insertions=dict.fromkeys(_PROJECT_CONFIG_FILES, _INSERTED_SCHEMA_LINE),
         )
@@ -151,7 +161,7 @@ class OpenCodeAdapter(CodingAgent):
         The account belongs to the provider of the model that the flags or settings name, or else of the most recently
         used model.
         """
-        _, state, _, config = self.list_state_paths()
+        _, state, _, config = (each.path for each in self.list_state_paths())
         settings = os.environ.get(_CONFIG_VARIABLE, "")
         for file in (folder / name for folder in (checkout, config) if folder for name in _PROJECT_CONFIG_FILES):
             with suppress(OSError):
@@ -162,13 +172,17 @@ class OpenCodeAdapter(CodingAgent):
                 models.append(last)
             case _:
                 pass
+        named = tuple(re.findall(r"\{env:(\w+)\}", settings))
         if not models:
-            return BillingAccount()
+            return BillingAccount(variables=named)
         provider = models[0].partition("/")[0]
         clouds = tuple(cloud for name, cloud in _CLOUDS_BY_PROVIDER.items() if provider.startswith(name))
         has_gateway = all(f'"{each}"' in settings for each in (provider, "baseURL", "apiKey"))
         return BillingAccount(
-            f"your account at its model provider {provider}", clouds, is_external=bool(clouds) or has_gateway
+            f"your account at its model provider {provider}",
+            clouds,
+            is_external=bool(clouds) or has_gateway,
+            variables=(*named, f"{provider.upper().replace('-', '_')}_API_KEY"),
         )
 
     def reports_success(self, record: Mapping[str, object]) -> bool:

@@ -9,7 +9,8 @@ from cluster.agents.adapters.base import AgentAccessGrant, AgentInvocation, Bill
 from cluster.agents.adapters.errors import ErrorPatternsByCause, find_known_error
 from cluster.agents.adapters.events import AgentEvent, PrintedLine
 from cluster.agents.adapters.registry import ADAPTERS_BY_NAME, KNOWN_AGENT_NAMES
-from cluster.agents.interfaces import AgentJob, ShellAccess
+from cluster.agents.adapters.structured import list_named_files
+from cluster.agents.interfaces import AgentJob, SandboxGrant, ShellAccess
 from cluster.agents.names import to_agent_name
 from cluster.agents.policy.runs import AgentUnavailability, CommandExit, FinishedAgentRun
 from cluster.common.text import to_short_line
@@ -69,7 +70,9 @@ class PlainCommandAdapter:
         """Use the command as it was given, with the prompt in place of its placeholder."""
         words = tuple(argument if word == PROMPT_PLACEHOLDER else word for word in self.words)
         state = tuple(path for agent in self._agents for path in agent.list_state_paths())
-        return AgentInvocation(words, writable=state, reads_stdin=PROMPT_PLACEHOLDER not in self.words)
+        variables = tuple(name for agent in self._agents for name in agent.model_variables)
+        grant = SandboxGrant(state, variables, list_named_files(self.words))
+        return AgentInvocation(words, grant=grant, reads_stdin=PROMPT_PLACEHOLDER not in self.words)
 
     def detect_account(self, checkout: Path | None) -> BillingAccount | None:
         """Return the billing account of the coding agent that the command mentions, or None if the command mentions

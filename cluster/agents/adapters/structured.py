@@ -32,7 +32,7 @@ from cluster.agents.adapters.events import (
     ToolCall,
     UsageEvent,
 )
-from cluster.agents.interfaces import AgentJob, ShellAccess
+from cluster.agents.interfaces import AgentJob, AgentStatePath, SandboxGrant, ShellAccess
 from cluster.agents.policy.runs import CommandEndCause, CommandExit, FinishedAgentRun
 from cluster.common import text
 from cluster.runtime.paths import is_dir, is_symlink
@@ -128,6 +128,11 @@ class CodingAgent(ABC):
     project_files: ClassVar[AgentProjectFiles]
     mcp: ClassVar[McpClientSpec]
     sessions: ClassVar[SessionResumeSpec]
+    model_variables: ClassVar[tuple[str, ...]]
+    """Lists the variables with which the agent reaches its model. They may have the wildcard ``*``.
+
+    Those of a cloud, such as Bedrock's or Vertex's, are added if ``detect_account`` names that cloud.
+    """
 
     def __init__(self, program: str, flags: Sequence[str] = (), resumed: ResumableSession | None = None) -> None:
         self.program = program
@@ -142,8 +147,12 @@ class CodingAgent(ABC):
 
     @staticmethod
     @abstractmethod
-    def list_state_paths() -> tuple[Path, ...]:
-        """Return the paths where the agent keeps its login and its sessions. A strict sandbox lets it write there."""
+    def list_state_paths() -> tuple[AgentStatePath, ...]:
+        """Return the paths where the agent keeps its login, its settings and its sessions."""
+
+    def build_grant(self) -> SandboxGrant:
+        """Return what the agent needs in a sandbox, including the files that the user's flags name."""
+        return SandboxGrant(self.list_state_paths(), self.model_variables, list_named_files(self.flags))
 
     @abstractmethod
     def resolve_shell_access(self, offered: ShellAccess) -> ShellAccess:
@@ -433,11 +442,18 @@ def ensure_agent_state_folder(variable: str, default: str, below: str = "") -> P
     """Create and return an agent's state folder: the one that ``variable`` names, or else ``default`` in the home
     folder.
 
-    It is created here because the agent could not do that in a strict sandbox.
+    It is created here because the agent needs a place for its own folder in a sandbox.
     """
     folder = Path(os.environ.get(variable) or get_user_home_folder() / default).absolute() / below
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     return folder
+
+
+def list_named_files(words: Sequence[str]) -> tuple[Path, ...]:
+    """Return the existing files that a command line of the user's names by their full paths."""
+    parts = (part for word in words for part in (word, word.partition("=")[2]))
+    paths = (os.path.expanduser(part) for part in parts)
+    return tuple(Path(path) for path in paths if os.path.isabs(path) and os.path.isfile(path))
 
 
 def replace_with_new_file(path: Path, content: str) -> None:

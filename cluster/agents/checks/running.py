@@ -15,7 +15,6 @@ from cluster.agents.checks.interference import AgentInterference
 from cluster.agents.checks.output import get_running_output_path, store_check_output
 from cluster.agents.checks.result import CheckResult, CheckStartCallback, CheckStatus
 from cluster.agents.checks.turns import CheckLock
-from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.ecosystems.failures import (
     ADVICE_BY_SETUP_FAILURE,
     SetupFailureCause,
@@ -36,7 +35,6 @@ from swoosh.text import replace_unprintable
 
 _LINES = 30
 _CHARS = 3_000
-_SANDBOX_FILE = "check-sandbox"
 _SECONDS_FILE = "check-seconds"
 _COMMAND_NOT_FOUND_EXIT_CODE = 127
 """Is the shell's exit code for a program that does not exist."""
@@ -128,11 +126,13 @@ async def run_setup_and_check(
         output = open_output(setup)
         if not (ended := await workspace.run_or_restore_setup_script(setup, output, reinstall=reinstall)).succeeded:
             result = _describe_failed_setup(setup, ended, output)
+            result = replace(result, text=result.text + workspace.explain_failure(output))
     if command and result.passed:
         output = open_output(command)
         prepared = workspace.command(("sh", "-c", command))
         if not (ended := await run_command(prepared, output=output, seconds=seconds, clock=workspaces.clock)).succeeded:
             result = _describe_failed_check(command, ended, output)
+            result = replace(result, text=result.text + workspace.explain_failure(output))
     if not outputs:
         return result
     return replace(result, output=store_check_output(workspaces.home, outputs, failed=not result.passed))
@@ -172,12 +172,6 @@ async def list_modified_tracked_files(workspace: GitWorkspace) -> tuple[str, ...
     return tuple(map(replace_unprintable, listed.split("\0")[:-1]))
 
 
-def store_sandbox_mode(home: RepositoryHome, mode: SandboxMode) -> None:
-    """Store the sandbox mode of the merge queue's checks, so that workers in other processes can read it."""
-    if choose_stricter_sandbox_mode(home, SandboxMode.OFF) is not mode:
-        _store_setting(home.folder / _SANDBOX_FILE, mode.value)
-
-
 def store_check_timeout(home: RepositoryHome, seconds: float) -> None:
     """Store how long a check may take, so that agents that work through MCP can read it."""
     if read_check_timeout(home) != seconds:
@@ -195,12 +189,3 @@ def _store_setting(file: Path, text: str) -> None:
     file.parent.mkdir(mode=0o700, exist_ok=True)  # a helper's new clone does not have the folder yet
     with replace_file_atomically(file, sync=False) as draft:
         draft.write_text(text)
-
-
-def choose_stricter_sandbox_mode(home: RepositoryHome, own: SandboxMode) -> SandboxMode:
-    """Return the stricter of two sandbox modes: the stored mode of the merge queue's checks, and the caller's
-    ``own`` mode.
-    """
-    with suppress(FileNotFoundError, ValueError):
-        return max(own, SandboxMode((home.folder / _SANDBOX_FILE).read_text()), key=list(SandboxMode).index)
-    return own

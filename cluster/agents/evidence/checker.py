@@ -12,7 +12,7 @@ from tempfile import mkdtemp
 from cluster.agents import process
 from cluster.agents.checks.interference import AgentInterference
 from cluster.agents.checks.output import get_running_output_path
-from cluster.agents.checks.running import choose_stricter_sandbox_mode, list_modified_tracked_files
+from cluster.agents.checks.running import list_modified_tracked_files
 from cluster.agents.checks.turns import CheckLock
 from cluster.agents.evidence.interfaces import InvalidFiles
 from cluster.agents.evidence.layout import read_source_layout
@@ -50,7 +50,7 @@ class GitEvidenceChecker:
     """Implements ``PreReviewTester`` with git and real processes. Each command may take at most ``seconds``."""
 
     def __init__(self, workspaces: WorkspaceFactory, seconds: float) -> None:
-        self._default_workspaces = workspaces
+        self._workspaces = workspaces
         self._seconds = seconds
         self._home = workspaces.home
         self._clock = workspaces.clock
@@ -58,12 +58,11 @@ class GitEvidenceChecker:
 
     async def find_target_conflicts(self, base: str, commit: str, rules: TaskRules) -> tuple[str, ...]:
         """Return the files in which the change from ``base`` to ``commit`` conflicts with the current target."""
-        workspaces = self._choose_workspaces()
-        if (tip := await GitRepository(workspaces).find_start_commit(rules)) == base:
+        if (tip := await GitRepository(self._workspaces).find_start_commit(rules)) == base:
             return ()
         if rules.delivery and await find_dependencies_commit(SharedBranches(self._home.git_folder), base, tip):
             return ()  # it builds on unmerged work that the target lacks; its pull request will show any conflict
-        async with TrialMerger(workspaces) as merges:
+        async with TrialMerger(self._workspaces) as merges:
             merged = await merges.cherry_pick_change(tip, base, commit, rules, runs_tools=True)
         if isinstance(merged, MergeConflict):
             return merged.files
@@ -138,12 +137,11 @@ class GitEvidenceChecker:
         with_report: bool,
         reinstall: bool,
     ) -> RunResult:
-        workspaces = self._choose_workspaces()
         lock = CheckLock(self._home, self._clock, self._seconds)
         async with lock.hold_exclusive() if alone else lock.hold_shared():
             began = self._clock.monotonic()
-            await workspaces.remove_files_beside_check_workspaces()
-            workspace = await workspaces.create_agentless_workspace("evidence", commit, rules, setup=False)
+            await self._workspaces.remove_files_beside_check_workspaces()
+            workspace = await self._workspaces.create_agentless_workspace("evidence", commit, rules, setup=False)
             try:
                 if invalid:
                     await workspace.overwrite_tracked_files(invalid.paths, _INVALID_SOURCE)
@@ -183,11 +181,3 @@ class GitEvidenceChecker:
             output.path.unlink(missing_ok=True)
         rewritten = await list_modified_tracked_files(workspace) if ended.succeeded else ()
         return replace(make_run_result(script, ended, report, output_text), rewritten=rewritten, starts=1)
-
-    def _choose_workspaces(self) -> WorkspaceFactory:
-        mode = choose_stricter_sandbox_mode(self._home, self._default_workspaces.sandbox)
-        return (
-            self._default_workspaces
-            if mode is self._default_workspaces.sandbox
-            else WorkspaceFactory(self._home, self._clock, mode)
-        )

@@ -27,7 +27,9 @@ from cluster.agents.policy.startup.trial_run import (
     explain_missing_check,
     list_left_out_test_warnings,
 )
-from cluster.agents.workspace import ports, sandbox
+from cluster.agents.workspace import ports
+from cluster.agents.workspace.sandbox.mode import require_working_sandbox
+from cluster.agents.workspace.settings import read_sandbox_mode
 from cluster.agents.workspace.shared_databases import find_shared_databases
 from cluster.common.text import sanitize_text, to_one_line, to_short_line
 from cluster.git.command import Git, GitError
@@ -93,9 +95,9 @@ async def run_diagnostics(
     # This check comes first, since it takes the token out of the environment.
     if home and (forge or exists(get_forge_settings_path(home))):
         found.append(await _check_forge(home, forge or ForgeOptions(), clock))
-    on_sandbox = await _check_sandbox()
+    on_sandbox = await _check_sandbox(home)
     checkout = home.top if home else None
-    mode = SandboxMode.PROTECT if on_sandbox.level is DoctorSeverity.OK else SandboxMode.OFF
+    mode = SandboxMode.STRICT if on_sandbox.level is DoctorSeverity.OK else SandboxMode.OFF
     agents = (
         await _check_installed_agents(checkout, mode, clock)
         if agent is None
@@ -150,10 +152,14 @@ async def _check_forge(home: RepositoryHome, options: ForgeOptions, clock: Clock
         return DoctorFinding("forge", DoctorSeverity.PROBLEM, str(error))
 
 
-async def _check_sandbox() -> DoctorFinding:
-    messages: list[str] = []
-    if await sandbox.choose_sandbox_mode(None, SandboxMode.PROTECT, messages.append) is SandboxMode.OFF:
-        return DoctorFinding("sandbox", DoctorSeverity.WARNING, messages[0])
+async def _check_sandbox(home: RepositoryHome | None) -> DoctorFinding:
+    try:
+        if read_sandbox_mode(home) is SandboxMode.OFF:
+            text = "it is off, so agents and their tests have all your rights; `swoosh up --sandbox strict` turns it on"
+            return DoctorFinding("sandbox", DoctorSeverity.WARNING, text)
+        await require_working_sandbox(SandboxMode.STRICT)
+    except RepositoryError as error:
+        return DoctorFinding("sandbox", DoctorSeverity.PROBLEM, str(error))
     return DoctorFinding("sandbox", DoctorSeverity.OK, "bubblewrap works")
 
 
@@ -235,7 +241,7 @@ async def _check_agent_usability(
 async def _is_agent_logged_in(agent: CodingAgent, clock: Clock) -> bool:
     probe = agent.login_probe
     if any(map(os.environ.get, probe.variables)) or any(
-        os.path.exists(agent.list_state_paths()[0] / each) for each in probe.files
+        os.path.exists(agent.list_state_paths()[0].path / each) for each in probe.files
     ):
         return True
     return bool(

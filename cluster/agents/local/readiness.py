@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from cluster.agents import process
 from cluster.agents.adapters.base import AgentAdapter
 from cluster.agents.interfaces import PreparedCommand, SandboxMode
-from cluster.agents.workspace import sandbox
+from cluster.agents.workspace.sandbox.bubblewrap import wrap_command_for_sandbox_test
 from cluster.common.text import sanitize_last_lines, to_one_line, to_short_line
 from cluster.git.errors import RepositoryError
 from cluster.runtime.clock import Clock
@@ -57,7 +57,7 @@ async def probe_built_in_sandbox(
         return None
     is_nested = mode is not SandboxMode.OFF
     succeeded, probe_output = await run_probe_command(
-        clock, *(sandbox.wrap_command_for_sandbox_test(own.trial) if is_nested else own.trial)
+        clock, *(wrap_command_for_sandbox_test(own.trial) if is_nested else own.trial)
     )
     if succeeded:
         return None
@@ -71,7 +71,7 @@ async def probe_built_in_sandbox(
     if is_nested and (await run_probe_command(clock, *own.trial))[0]:
         raise RepositoryError(
             f"{cannot} inside SWOOSH's ({why}). Ubuntu's AppArmor profile for bubblewrap has this effect. To use only "
-            f"the agent's sandbox, add --sandbox off. To use only SWOOSH's, add --sandbox strict and {own.switch_off}"
+            f"the agent's sandbox, add --sandbox off. To use only SWOOSH's, {own.switch_off}"
         )
     raise RepositoryError(f"{cannot} ({why}). Allow bubblewrap to create user namespaces, or {own.switch_off}")
 

@@ -19,7 +19,7 @@ from cluster.agents.policy.startup.start import (
 )
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
-from cluster.agents.workspace.sandbox import choose_sandbox_mode
+from cluster.agents.workspace.sandbox.mode import require_working_sandbox
 from cluster.runtime.together import run_until_first_ends_then_cancel_in_order
 from swoosh.state import TaskRules
 
@@ -72,7 +72,7 @@ def _format_start_command(run: UpContext, start: StartupDecision) -> str:
 
 async def _try_tools(run: UpContext, start: StartupDecision) -> None:
     """Try the sandbox, the agents and the project's setup, as any other start does before it is ready."""
-    await choose_sandbox_mode(run.sandbox, run.sandbox, run.log.say)
+    await require_working_sandbox(run.sandbox)
     if run.request.agents:
         await run.request.agents.check_readiness(run.home, run.sandbox, run.clock)
     await run.remote_is_usable.wait()

@@ -38,6 +38,7 @@ from cluster.agents.workers.start import register_and_announce_agent
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.location import IN_CHECKOUT_WORKSPACES_FOLDER
 from cluster.agents.workspace.repository import GitRepository
+from cluster.agents.workspace.settings import read_sandbox_mode
 from cluster.git.errors import RepositoryError
 from cluster.local_cluster.connecting import open_repository_client
 from cluster.local_cluster.home import RepositoryHome, find_repository_home
@@ -238,7 +239,7 @@ async def join_project(
     member = home.read_membership()
     folder = home.folder / "agents"
     repository = GitRepository(WorkspaceFactory(home, clock, SandboxMode.OFF, root=_choose_workspace_root(home, word)))
-    checker = GitEvidenceChecker(WorkspaceFactory(home, clock, SandboxMode.OFF), read_check_timeout(home))
+    checker = GitEvidenceChecker(WorkspaceFactory(home, clock, read_sandbox_mode(home)), read_check_timeout(home))
     examiner = SubmissionExaminer(checker, EvidenceMode.IF_CHECK_CHANGED)
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(open_repository_client(home, home.load_signing_key(), RETRY_POLICY))

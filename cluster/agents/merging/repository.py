@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 
 from cluster.agents.checks.result import CheckResult, CheckStartCallback
-from cluster.agents.checks.running import run_check, store_sandbox_mode
+from cluster.agents.checks.running import run_check
 from cluster.agents.git.branches import RECORDED_TARGET_REF, SharedBranches
 from cluster.agents.git.change_id import compute_change_id
 from cluster.agents.git.history import read_commits, read_edits, read_history
@@ -79,7 +79,6 @@ class GitMergeRepository:
             for worktree in self._home.cache_folder.glob("merge-*/"):  # up to version 0.6, mergers used worktrees
                 await self._git.does_command_succeed("worktree", "remove", "--force", "--force", str(worktree))
             await self._workspaces.remove_abandoned_workspaces()
-            store_sandbox_mode(self._home, self._workspaces.sandbox)
             async with self.trial_merges:
                 yield True
 

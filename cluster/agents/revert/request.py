@@ -7,21 +7,15 @@ from collections.abc import Callable
 
 from cluster.agents.actions.base import SECRET_REDACTED_NOTICE
 from cluster.agents.git.push_guard import guard_pushes
-from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.revert.reverter import RevertResult, TaskReverter
 from cluster.agents.workspace.factory import WorkspaceFactory
-from cluster.agents.workspace.sandbox import choose_sandbox_mode
+from cluster.agents.workspace.settings import read_sandbox_mode
 from cluster.common.text import get_secret_scanner
 from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.clock import Clock
 from cluster.shhh.process_scanner import PROCESS_SCANNER
 from swoosh.client import Board
-
-_NO_SANDBOX_WARNING = (
-    "There is no sandbox, so the repository's commit hooks, if it has any, run with your rights on files that agents "
-    "wrote. `swoosh doctor` says why there is none."
-)
 
 
 async def revert_task(
@@ -34,9 +28,7 @@ async def revert_task(
     await PROCESS_SCANNER.adopt_cluster_policy(board.client)
     if (redacted := get_secret_scanner().redact_text(reason)) != reason:
         notify(SECRET_REDACTED_NOTICE)
-    workspaces = WorkspaceFactory(
-        home, clock, await choose_sandbox_mode(None, SandboxMode.PROTECT, lambda _: notify(_NO_SANDBOX_WARNING))
-    )
+    workspaces = WorkspaceFactory(home, clock, read_sandbox_mode(home))
     reverter = TaskReverter(board, board.client.principal, GitMergeRepository(home, clock), workspaces)
     with guard_pushes(board):
         return await reverter.revert_merged_task(task, redacted, notify)

@@ -7,10 +7,9 @@ from typing import NamedTuple
 from cluster.agents.following.comparison import BranchComparer
 from cluster.agents.following.policy.work import UnclearWorkReason
 from cluster.agents.git.branches import SharedBranches
-from cluster.agents.interfaces import SandboxMode
 from cluster.agents.merging.repository import GitMergeRepository
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH, TargetBranchState
-from cluster.agents.workspace.sandbox import choose_sandbox_mode
+from cluster.agents.workspace.settings import read_sandbox_mode
 from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.clock import SystemClock
 from swoosh.client.tasks import BoardSnapshot
@@ -46,11 +45,9 @@ class TargetDifference(NamedTuple):
 async def open_repository_for_comparison(home: RepositoryHome) -> AsyncIterator[GitMergeRepository]:
     """Open the user's repository for trial merges during the ``with`` block.
 
-    Git's merge drivers run in a sandbox, if a sandbox is available.
+    Git's merge drivers run in the sandbox.
     """
-    repository = GitMergeRepository(
-        home, SystemClock(), await choose_sandbox_mode(None, SandboxMode.PROTECT, lambda _: None)
-    )
+    repository = GitMergeRepository(home, SystemClock(), read_sandbox_mode(home))
     async with repository.trial_merges:
         yield repository
 

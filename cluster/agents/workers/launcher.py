@@ -34,9 +34,10 @@ from cluster.agents.workers.access import (
 from cluster.agents.workers.application_prompt import format_database_paragraphs, format_port_paragraph
 from cluster.agents.workers.run_budget import RunBudget
 from cluster.agents.workers.supervisor import WorkStopped, await_unless_stopped
-from cluster.agents.workspace import cloud_credentials
 from cluster.agents.workspace.agent_runs import AgentRunLock
 from cluster.agents.workspace.folders import grant_owner_access
+from cluster.agents.workspace.sandbox.agent_state import share_logins
+from cluster.agents.workspace.sandbox.clouds import add_cloud_logins
 from cluster.common.text import sanitize_text, to_one_line, to_short_line
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import is_dir, is_file, is_symlink
@@ -53,6 +54,7 @@ ARGUMENT_BYTES_MAX = 100_000
 at most 128 KiB in each.
 """
 _SETTINGS_FILE_BYTES_MAX = 1 << 20
+_PROXY_VARIABLES = ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "http_proxy", "https_proxy", "all_proxy")
 _TRUNCATION_MARK = " [the rest is cut off]"
 _RESTART_NOTE = "You have already worked on this task, and the files in this folder have that work."
 
@@ -294,7 +296,7 @@ class AgentProcessExecution:
         command = self._build_sandboxed_command(invocation, _build_job_variables(job, argument, file))
         context = ConversationContext(job, prompt, access, workspace.scratch_folder, launcher.clock, self._record_event)
         try:
-            async with open_conversation(reader, context) as pipes:
+            async with share_logins(command.logins, launcher.clock), open_conversation(reader, context) as pipes:
                 with _remove_inserted_texts_on_exit(workspace.folder, invocation.insertions):
                     ended = await process.run_command(
                         command,
@@ -326,19 +328,16 @@ class AgentProcessExecution:
         return reader.build_result(replace(ended, seconds=self._seconds), output.read_raw_tail(), self._now_ms())
 
     def _build_sandboxed_command(self, invocation: AgentInvocation, variables: Mapping[str, str]) -> PreparedCommand:
-        """Build the command that runs the agent's program in its sandbox, without the credentials that the agent
-        must not have.
-        """
+        """Build the command that runs the agent's program in its sandbox, with what it needs to reach its model."""
         launcher = self._launcher
         account = launcher.adapter.detect_account(launcher.checkout) or BillingAccount()
-        hidden = list[Path]()
-        removed = set(account.declined)
-        if launcher.allows_commands:
-            hidden += cloud_credentials.list_credential_paths_to_hide(account.clouds)
-            removed.update(cloud_credentials.list_credential_variables_to_hide(account.clouds))
-        writable = (*invocation.writable, *cloud_credentials.list_token_cache_paths(account.clouds))
-        command = self._workspace.command(invocation.words, writable=writable, hidden=hidden)
-        inherited = {name: value for name, value in command.environment.items() if name not in removed}
+        grant = replace(
+            invocation.grant,
+            variables=(*invocation.grant.variables, *account.variables, *_PROXY_VARIABLES),
+            readable=(*invocation.grant.readable, *account.files),
+        )
+        command = self._workspace.command(invocation.words, grant=add_cloud_logins(grant, account.clouds))
+        inherited = {name: value for name, value in command.environment.items() if name not in account.declined}
         # Events must be parsed as they are. The scrubber knows the secrets.
         return replace(command, environment={**inherited, **invocation.variables, **variables}, secrets=())
 

@@ -21,6 +21,7 @@ from cluster.agents.workspace.folders import delete_folders
 from cluster.agents.workspace.location import choose_workspace_root
 from cluster.agents.workspace.records import WorkspaceRecord, WorkspaceRecordStore
 from cluster.agents.workspace.resume import EarlierWork
+from cluster.agents.workspace.sandbox.mode import require_working_sandbox
 from cluster.agents.workspace.source import SourceRepository
 from cluster.agents.workspace.workspace import GitWorkspace
 from cluster.git.command import MERGER_NAME
@@ -36,7 +37,7 @@ _CHECKS_FOLDER_NAME = "_checks"
 
 The name is not a valid agent name, so it cannot collide with an agent's folder.
 """
-_WORKSPACE_NAME_PATTERN = re.compile(r"[a-z]+\.\d+(?:\.scratch)?")
+_WORKSPACE_NAME_PATTERN = re.compile(r"[a-z]+\.\d+(?:\.scratch|\.private)?")
 
 
 class WorkspaceFactory:
@@ -51,6 +52,7 @@ class WorkspaceFactory:
         self.clock = clock
         self.sandbox = sandbox
         self._root = root
+        self._is_sandbox_tried = False
         self.records = WorkspaceRecordStore(home)
         self._made: dict[Path, GitWorkspace] = {}
 
@@ -145,6 +147,9 @@ class WorkspaceFactory:
 
         If the block fails or is cancelled, remove the workspace completely.
         """
+        if not self._is_sandbox_tried:
+            await require_working_sandbox(self.sandbox)
+            self._is_sandbox_tried = True
         source = await self._read_source_repository()
         if agent is None:  # what is checked must be what every clone gets
             source = source.copy_without_replace_refs()
@@ -183,7 +188,9 @@ class WorkspaceFactory:
         parent = agents_folder / agent.name if agent else self.root / _CHECKS_FOLDER_NAME
         for number in count(first):
             folder = parent / f"{name}.{number}"
-            if os.path.lexists(folder) or os.path.lexists(f"{folder}.scratch") or self.records.has_record(folder):
+            if self.records.has_record(folder) or any(
+                os.path.lexists(f"{folder}{end}") for end in ("", ".scratch", ".private")
+            ):
                 continue
             if agent:
                 return folder, None

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from cluster.agents.git.settings import GitSetting, format_config_file
 from cluster.agents.workspace.attributes import mark_falsely_modified_files_clean
-from cluster.agents.workspace.hidden_tokens import strip_credentials_from_git_settings
+from cluster.agents.workspace.redaction import redact_forge_logins
 from cluster.agents.workspace.source import SourceRepository
 from cluster.git.command import Git
 from cluster.runtime.paths import exists, is_dir, is_file, is_symlink
@@ -145,8 +145,8 @@ def probe_file_system(folder: Path) -> dict[str, str]:
 
 
 def _strip_setting_credentials(setting: GitSetting) -> GitSetting:
-    value = setting.value and strip_credentials_from_git_settings(setting.value)
-    return replace(setting, key=strip_credentials_from_git_settings(setting.key), value=value)
+    value = setting.value and redact_forge_logins(setting.value)
+    return replace(setting, key=redact_forge_logins(setting.key), value=value)
 
 
 def _find_include_if_setting_keys(source: SourceRepository) -> set[str]:

@@ -98,6 +98,11 @@ class WorkspaceRecord:
         return Path(f"{self.path}.scratch")
 
     @property
+    def private(self) -> Path:
+        """Return the folder beside the workspace that holds the sandbox's home folder and the agent's state."""
+        return Path(f"{self.path}.private")
+
+    @property
     def pin_refs(self) -> tuple[str, str]:
         """Return the names of two refs in the user's repository that protect commits from git's pruning.
 
@@ -160,7 +165,9 @@ class WorkspaceRecordStore:
         """
         for path in sorted([*self.folder.glob(f"*{_LIVE}"), *self.folder.glob(f"*{_REMOVING}")]):
             try:
-                record = msgspec.convert(json.loads(path.read_bytes()), WorkspaceRecord)
+                # This serves workspaces that 0.14.0 has left behind, whose work must still be saved.
+                text = path.read_bytes().replace(b'"sandbox": "protect"', b'"sandbox": "strict"')
+                record = msgspec.convert(json.loads(text), WorkspaceRecord)
             except OSError, ValueError:
                 continue
             if record.git_folder == str(self._git_folder) or not self._belongs_to_original_repository(record, path):

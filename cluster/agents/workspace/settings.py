@@ -1,4 +1,4 @@
-"""Stores ``--env`` and ``--teardown`` in ``.git/swoosh``, where every process that makes workspaces reads them.
+"""Stores ``--env``, ``--teardown`` and ``--sandbox`` in ``.git/swoosh``, for every process that makes workspaces.
 
 They are no rules on the board. The variables may contain passwords, and a teardown command that ran with another
 machine's variables could delete that user's own database.
@@ -10,6 +10,8 @@ from dataclasses import dataclass
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from cluster.agents.interfaces import SandboxMode
+from cluster.agents.workspace.sandbox.mode import read_default_sandbox_mode
 from cluster.git.errors import RepositoryError
 from cluster.local_cluster.home import RepositoryHome, replace_private_file
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
@@ -28,6 +30,7 @@ class WorkspaceSettings(msgspec.Struct, frozen=True):
     variables: dict[str, str] = {}
     teardown: str | None = None
     accepted_databases: tuple[tuple[str | None, str | None, str], ...] = ()
+    sandbox: SandboxMode | None = None
 
     @classmethod
     def read(cls, home: RepositoryHome) -> WorkspaceSettings:
@@ -45,12 +48,20 @@ class WorkspaceSettings(msgspec.Struct, frozen=True):
         replace_private_file(home.folder / _FILE_NAME, msgspec.json.encode(self))
 
 
+def read_sandbox_mode(home: RepositoryHome | None, given: str | None = None) -> SandboxMode:
+    """Return the mode ``given`` with ``--sandbox``, or else the one that the repository remembers, or the default."""
+    if given:
+        return SandboxMode(given)
+    return (WorkspaceSettings.read(home).sandbox if home else None) or read_default_sandbox_mode()
+
+
 @dataclass(frozen=True, slots=True, repr=False)
 class WorkspaceOptions:
-    """Holds ``--env`` and ``--teardown``. An option that was not given keeps its stored value."""
+    """Holds ``--env``, ``--teardown`` and ``--sandbox``. An option that was not given keeps its stored value."""
 
     variables: Mapping[str, str] | UnsetType = UNSET
     teardown: str | UnsetType | None = UNSET
+    sandbox: SandboxMode | None = None
 
     def store(self, home: RepositoryHome) -> None:
         """Apply the options to the stored settings."""
@@ -59,6 +70,7 @@ class WorkspaceOptions:
             stored.variables if self.variables is UNSET else dict(self.variables),
             stored.teardown if self.teardown is UNSET else self.teardown,
             stored.accepted_databases,
+            stored.sandbox if self.sandbox in (None, read_sandbox_mode(home)) else self.sandbox,
         )
         if wanted != stored:
             wanted.write(home)

@@ -4,6 +4,7 @@ import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path, PurePath
 
+from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.applications.databases import (
     SharedDatabase,
     find_databases_in_settings,
@@ -12,7 +13,7 @@ from cluster.agents.policy.applications.databases import (
 from cluster.agents.workspace.env_files import is_env_file, read_env_file
 from cluster.agents.workspace.folders import read_file_start
 from cluster.agents.workspace.includes import list_worktreeinclude_files_under
-from cluster.agents.workspace.settings import WorkspaceSettings
+from cluster.agents.workspace.settings import WorkspaceSettings, read_sandbox_mode
 from cluster.git.command import Git
 from cluster.local_cluster.home import RepositoryHome
 
@@ -30,16 +31,19 @@ _SETTINGS_BYTES_MAX = 64 << 10
 
 
 async def find_shared_databases(home: RepositoryHome) -> list[SharedDatabase]:
-    """Find the databases that inherited variables, copied files and a committed ``.env`` name."""
+    """Find the databases that inherited variables, copied files and a committed ``.env`` name.
+
+    The sandbox passes on such a variable only if the user has allowed it.
+    """
     templates = WorkspaceSettings.read(home).variables
     names = list[str]()
     if home.top != home.git_folder:
         git = Git(home.top)
         names += await list_worktreeinclude_files_under(git, ())
         names += await git.read_nul_terminated_entries("ls-files", "-z", "--", *_COMMITTED_ENV_FILES)
-    return find_databases_in_variables(os.environ, None, templates) + find_databases_in_files(
-        home.top, names, templates
-    )
+    inherited = os.environ if read_sandbox_mode(home) is SandboxMode.OFF else {}
+    in_files = find_databases_in_files(home.top, names, templates)
+    return find_databases_in_variables(inherited, None, templates) + in_files
 
 
 def find_databases_in_files(top: Path, names: Iterable[str], templates: Mapping[str, str]) -> list[SharedDatabase]:

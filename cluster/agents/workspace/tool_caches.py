@@ -1,7 +1,7 @@
 """Manages the caches of package managers and build tools, which all workspaces of one repository share.
 
 The caches are in SWOOSH's own folder. So `swoosh clean` finds them, and a sandbox can let tools write to them without
-giving access to the user's caches. Strict sandboxes have a separate set of caches, so that no file written in a strict
+giving access to the user's caches. Sandboxes have a separate set of caches, so that no file written in a
 sandbox is ever run with more rights.
 """
 

@@ -17,11 +17,12 @@ from cluster.agents.agent_keys import configure_workspace
 from cluster.agents.git.migrations import read_migration_conflict
 from cluster.agents.git.settings import GitSetting
 from cluster.agents.interfaces import (
+    NO_GRANT,
     AgentIdentity,
     ApplicationEnvironment,
     PreparedCommand,
     ResumedWork,
-    SandboxMode,
+    SandboxGrant,
     SavedWork,
     SetupFailed,
     SetupFailureUnexplained,
@@ -48,7 +49,7 @@ from cluster.agents.workspace.records import (
     WorkspaceSubmissionRecord,
 )
 from cluster.agents.workspace.resume import EarlierWork, resume_earlier_work
-from cluster.agents.workspace.sandbox import Sandbox
+from cluster.agents.workspace.sandbox.building import Sandbox
 from cluster.agents.workspace.saving import WorkspaceSaver
 from cluster.agents.workspace.settings import WorkspaceSettings
 from cluster.agents.workspace.setup import SetupRun, build_setup_environment
@@ -91,7 +92,7 @@ class GitWorkspace:
         self._agent = agent
         self._records = WorkspaceRecordStore(home)
         self.record = record
-        self._sandbox = Sandbox(record.sandbox, home, source, record)
+        self._sandbox = Sandbox(home, source, record)
         self.application = ApplicationEnvironment()
         self._variables: dict[str, str] = {}
         """Its name, its ports, and the variables of ``--env``."""
@@ -150,20 +151,18 @@ class GitWorkspace:
         return caches
 
     def command(
-        self, words: Sequence[str], *, writable: Sequence[Path] = (), hidden: Sequence[Path] = (), is_hook: bool = False
+        self, words: Sequence[str], *, grant: SandboxGrant = NO_GRANT, is_hook: bool = False
     ) -> PreparedCommand:
         """Prepare the command ``words`` to run in this workspace, with the workspace's sandbox and environment.
 
-        A strict sandbox also lets the command write to the existing paths in ``writable``. Every sandbox hides the
-        paths in ``hidden``. In a check's workspace, the variable ``CI`` is set, since some test runners otherwise wait
-        for file changes. It is not set if ``is_hook``, since some hooks would then skip their work.
+        In a check's workspace, the variable ``CI`` is set, since some test runners otherwise wait for file changes. It
+        is not set if ``is_hook``, since some hooks would then skip their work.
         """
-        removed = (*self._sandbox.removed_variables, NOTIFY_URLS_VARIABLE)
+        inherited = self._sandbox.select_variables(build_inherited_environment(), grant)
+        inherited.pop(NOTIFY_URLS_VARIABLE, None)
         environment = {
             **({} if self.record.agent or is_hook else {"CI": "true"}),
-            **self._tool_caches.add_cache_variables(
-                {name: value for name, value in build_inherited_environment().items() if name not in removed}
-            ),
+            **self._tool_caches.add_cache_variables(inherited),
             **build_author_variables(self.record.author),
             **build_python_path_variables(self._source.top, self.folder),
             **self._variables,
@@ -172,10 +171,13 @@ class GitWorkspace:
         }
         if self._setup:
             environment = build_setup_environment(self._setup, self.folder, environment)
-        sandbox = replace(self._sandbox, caches=(self._tool_caches.folder,))
-        return PreparedCommand(
-            sandbox.wrap_command(words, writable, hidden), self.folder, environment, self.application.secrets
-        )
+        arguments = self._sandbox.wrap_command(words, self._tool_caches.folder, grant)
+        logins = self._sandbox.locate_login_copies(grant)
+        return PreparedCommand(arguments, self.folder, environment, self.application.secrets, logins)
+
+    def explain_failure(self, output: CommandOutputFile) -> str:
+        """Return a line to append to a command's failure, if one of the sandbox's settings may remove the cause."""
+        return self._sandbox.explain_failure(output.read_raw_tail(), self._variables)
 
     def read(self, name: str, bytes_max: int) -> bytes | None:
         """Read up to ``bytes_max`` bytes from the start of the workspace's file ``name``.
@@ -242,7 +244,7 @@ class GitWorkspace:
             if rules.setup:
                 output = self._open_setup_log(on_line)
                 ended = await self.run_or_restore_setup_script(rules.setup, output, reinstall=reinstall)
-                _raise_if_failed(f"the setup command `{rules.setup}`", rules.setup, ended, output)
+                self._raise_if_failed(f"the setup command `{rules.setup}`", rules.setup, ended, output)
 
     async def run_or_restore_setup_script(
         self, script: str, output: CommandOutputFile, *, reinstall: bool
@@ -353,8 +355,9 @@ class GitWorkspace:
         with self.held, self._convert_to_repository_error("cannot be deleted"):
             self._records.mark_as_being_removed(self.folder)
             await self._run_teardown()
-            await delete_folders(self.folder, self.scratch_folder)
-            if left := [path for path in (self.folder, self.scratch_folder) if os.path.lexists(path)]:
+            folders = (self.folder, self.scratch_folder, self.record.private)
+            await delete_folders(*folders)
+            if left := [path for path in folders if os.path.lexists(path)]:
                 raise RepositoryError(f"{left[0]} cannot be deleted; it may have files of root, so use `sudo rm -r`")
             await self._source.git(
                 "update-ref", "--stdin", send="".join(f"delete {ref}\n" for ref in self.record.pin_refs)
@@ -396,6 +399,8 @@ class GitWorkspace:
             await includes.copy_git_hooks(git, self._source)
             await self._set_variables(name, reserved, await includes.copy_worktreeinclude_files(git, self._source))
             await check_out_submodules(git, self._source)
+            if earlier is None:  # else its files must be downloaded first
+                self._sandbox.adapt_private_git_settings()
 
     async def _set_variables(self, name: str, reserved: ports.PortReservation, copied: Sequence[str]) -> None:
         """Set the variables of ``--env`` for all commands, and in the ``copied`` files that have them too."""
@@ -422,6 +427,8 @@ class GitWorkspace:
         """Resume earlier work, prepare the workspace, and record the state from which the agent's changes count."""
         with self._convert_to_repository_error("cannot be made"):
             resumed, tree = await self._resume_earlier_work(self._create_git_runner(downloads=True), earlier)
+            if earlier:
+                self._sandbox.adapt_private_git_settings()
             if resumed and not resumed.conflicts and rules.setup:  # it may have changed only a manifest
                 changes = await find_dependency_changes(
                     self._create_git_runner(), self.base, tree, join_check_commands(rules)
@@ -496,7 +503,7 @@ class GitWorkspace:
         with self._convert_to_repository_error("cannot be made"):
             output = self._open_setup_log()
             ended = await self._run_setup_command(self.command(words, is_hook=True), output)
-            _raise_if_failed(what, " ".join(words), ended, output)
+            self._raise_if_failed(what, " ".join(words), ended, output)
 
     def _open_setup_log(self, on_line: Callable[[str], None] | None = None) -> CommandOutputFile:
         append = self._has_log
@@ -515,10 +522,19 @@ class GitWorkspace:
 
         With ``downloads``, git can use the user's credentials, which the sandbox would otherwise hide.
         """
-        sandbox = replace(self._sandbox, downloads=downloads)
-        if downloads and sandbox.mode is SandboxMode.STRICT:
-            sandbox = replace(sandbox, mode=SandboxMode.PROTECT)
-        return Git(self.folder, sandbox.wrap_command(), build_author_variables(self.record.author))
+        wrapper = self._sandbox.build_download_wrapper() if downloads else self._sandbox.build_git_wrapper()
+        return Git(self.folder, wrapper, build_author_variables(self.record.author))
+
+    def _raise_if_failed(self, what: str, script: str, ended: CommandExit, output: CommandOutputFile) -> None:
+        if ended.succeeded:
+            return
+        tail = output.read_sanitized_tail() or "it printed nothing"
+        message = f"{what} {ended} (all output: {output.path}):\n{tail}{self.explain_failure(output)}"
+        if (cause := classify_setup_failure(script, ended, output.read_raw_tail())) is SetupFailureCause.PROJECT:
+            raise SetupFailed(message)
+        if cause is SetupFailureCause.UNKNOWN:
+            raise SetupFailureUnexplained(message, ADVICE_BY_SETUP_FAILURE[cause])
+        raise SetupInterrupted(f"{message}\n{ADVICE_BY_SETUP_FAILURE[cause]}")
 
     @contextmanager
     def _convert_to_repository_error(self, what: str) -> Iterator[None]:
@@ -532,14 +548,3 @@ class GitWorkspace:
                 else error
             )
             raise RepositoryError(f"the workspace {self.folder} {what}: {why}") from None
-
-
-def _raise_if_failed(what: str, script: str, ended: CommandExit, output: CommandOutputFile) -> None:
-    if ended.succeeded:
-        return
-    message = f"{what} {ended} (all output: {output.path}):\n{output.read_sanitized_tail() or 'it printed nothing'}"
-    if (cause := classify_setup_failure(script, ended, output.read_raw_tail())) is SetupFailureCause.PROJECT:
-        raise SetupFailed(message)
-    if cause is SetupFailureCause.UNKNOWN:
-        raise SetupFailureUnexplained(message, ADVICE_BY_SETUP_FAILURE[cause])
-    raise SetupInterrupted(f"{message}\n{ADVICE_BY_SETUP_FAILURE[cause]}")

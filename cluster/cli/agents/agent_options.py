@@ -3,6 +3,7 @@
 import click
 from msgspec import UNSET, UnsetType
 
+from cluster.agents.interfaces import SandboxMode
 from cluster.agents.policy.applications.variables import WORKSPACE_NAME_VARIABLE, parse_variable_templates
 from cluster.agents.policy.attempts.memory import parse_memory_size
 from cluster.agents.policy.attempts.permissions import ALLOW_COMMANDS_FLAG
@@ -55,12 +56,17 @@ teardown_option = click.option(
     "folder, with the variables that the setup had, for at most a minute. It is "
     "remembered, only on this machine.",
 )
+sandbox_option = click.option(
+    "--sandbox",
+    type=click.Choice([mode.value for mode in SandboxMode]),
+    help="'off' gives agents, setup commands, checks and hooks all your rights; see docs/agents.md#the-sandbox. "
+    "`up`, `agent` and `take` remember it for the repository. Default: strict, unless SWOOSH_SANDBOX is off.",
+)
 allow_commands_option = click.option(
     ALLOW_COMMANDS_FLAG,
     is_flag=True,
-    help="Let the agents run any command, except in tasks from outside contributors. This makes --sandbox strict the "
-    "default, and hides Docker and your cloud credentials from the agents. By default, they may run the project's own "
-    "tools and local git commands.",
+    help="Let the agents run any command, except in tasks from outside contributors. By default, they may run the "
+    "project's own tools and local git commands.",
 )
 memory_option = click.option(
     "--memory",

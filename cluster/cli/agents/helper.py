@@ -12,9 +12,8 @@ import click
 from msgspec import UnsetType
 
 from cluster.agents.git.remote_reads import share_remote_reads
-from cluster.agents.interfaces import SandboxMode
 from cluster.cli.agents.agent import check_timeout_option
-from cluster.cli.agents.agent_options import env_option, teardown_option
+from cluster.cli.agents.agent_options import env_option, sandbox_option, teardown_option
 from cluster.cli.agents.forge_options import create_forge_options_decorator
 from cluster.cli.common.command_check import CheckedCommand
 from cluster.cli.common.command_key import KEY_FILE_META_KEY
@@ -50,13 +49,8 @@ def _check_forge_options(options: Mapping[str, Any]) -> None:
 @check_timeout_option
 @teardown_option
 @env_option
-@click.option(
-    "--sandbox",
-    type=click.Choice([mode.value for mode in SandboxMode]),
-    default=SandboxMode.OFF.value,
-    show_default=True,
-    help="Limit what each project's setup command and check can access; see docs/agents.md#the-sandbox.",
-)
+@sandbox_option
+@click.option("--check-sandbox-later", "checks_sandbox_later", is_flag=True, hidden=True, help="For `swoosh dev`.")
 @click.option(
     "--forge",
     is_flag=True,
@@ -72,7 +66,8 @@ def helper(
     check_timeout: float,
     teardown: str | UnsetType | None,
     variables: dict[str, str] | UnsetType,
-    sandbox: str,
+    sandbox: str | None,
+    checks_sandbox_later: bool,
     forge: bool,
     forge_token_file: Path | None,
     forge_api: str | None,
@@ -81,13 +76,13 @@ def helper(
     """Merge accepted work for all projects of a cluster, and serve their councils.
 
     Run it beside a cluster on servers, to merge without a `swoosh up` for each project. This machine must reach the
-    projects' repositories. The helper runs each project's check, which runs code that agents wrote. That code has your
-    rights, unless --sandbox limits them. See docs/deploy.md#the-helper.
+    projects' repositories. The helper runs each project's check, which runs code that agents wrote. That code runs in
+    the sandbox. See docs/deploy.md#the-helper.
     """
     from cluster.agents.forges.tokens import ForgeTokenMissing, TokenFinder, hide_forge_tokens
     from cluster.agents.local.helper_remedies import choose_restart_remedy
-    from cluster.agents.workspace.sandbox import choose_sandbox_mode
-    from cluster.agents.workspace.settings import WorkspaceOptions
+    from cluster.agents.workspace.sandbox.mode import require_working_sandbox
+    from cluster.agents.workspace.settings import WorkspaceOptions, read_sandbox_mode
     from cluster.git.credentials import FORGE_CREDENTIALS
     from cluster.helper.helper import ForgeAccess, Helper, HelperSettings
 
@@ -99,17 +94,18 @@ def helper(
     access = ForgeAccess(tokens, forge_api or None) if forge else None
 
     async def go() -> None:
-        mode = SandboxMode(sandbox)
+        mode = read_sandbox_mode(None, sandbox)
         restart = choose_restart_remedy(sys.argv[1:])
         settings = HelperSettings(
-            projects, check_timeout, mode, access, excluded, WorkspaceOptions(variables, teardown), restart
+            projects, check_timeout, mode, access, excluded, WorkspaceOptions(variables, teardown, mode), restart
         )
         async with connection.create_client(key) as client:
             service = Helper(client, iter_project_rows, settings, SystemClock(), print_message)
             try:
                 if forge_token_file:
                     FORGE_CREDENTIALS.register_token(tokens.read_token_file().value)
-                await choose_sandbox_mode(mode, mode, print_message)
+                if not checks_sandbox_later:  # then each workspace does it
+                    await require_working_sandbox(mode)
             except (RepositoryError, ForgeTokenMissing) as error:
                 with suppress(ClientError):
                     await service.report_failed_start(str(error))

@@ -3,20 +3,18 @@
 import shlex
 import sys
 from collections.abc import Iterator
-from itertools import pairwise
 
 import click
 
-from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.databases import confirm_shared_databases
-from cluster.agents.local.records import load_run_record
 from cluster.agents.receipts.format import ReceiptIdentity
 from cluster.agents.receipts.writing import build_certificate_chain
 from cluster.agents.take.destination import CheckoutUpdateInterrupted
 from cluster.agents.take.taker import MergedWorkTaker, TakeCheckState, TakeOptions, TakeResult
 from cluster.agents.workspace.factory import WorkspaceFactory
-from cluster.agents.workspace.sandbox import choose_sandbox_mode
+from cluster.agents.workspace.settings import WorkspaceOptions, read_sandbox_mode
 from cluster.cli.agents.agent import check_timeout_option
+from cluster.cli.agents.agent_options import sandbox_option
 from cluster.cli.agents.board import require_user_repository, run_with_cluster_client, user_key_option
 from cluster.cli.common.completion import complete_task_id
 from cluster.cli.common.connection import CommandConnection, add_connection_options
@@ -28,7 +26,6 @@ from cluster.cli.common.questions import ask_yes_or_no, is_user_present
 from cluster.common.text import SHORT_COMMIT_DIGITS, to_one_line
 from cluster.git.errors import RepositoryError
 from cluster.identities import IdentityCache
-from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Board, Client, Key
 from swoosh.client.tasks import BoardSnapshot
@@ -53,11 +50,7 @@ _CHECK_STATE_MESSAGES = {
 @click.option("--no-verify", is_flag=True, help="Skip the hooks for commit messages.")
 @click.option("--no-check", is_flag=True, help="Skip the project's check.")
 @check_timeout_option
-@click.option(
-    "--sandbox",
-    type=click.Choice([mode.value for mode in SandboxMode]),
-    help="Limit what hooks, setup and check can access. Default: as given to the last `swoosh up`, or else protect.",
-)
+@sandbox_option
 @project_option
 @user_key_option
 @add_connection_options
@@ -96,9 +89,8 @@ def take(
         return *await Board(client, project).read_with_queue(), build_certificate_chain(key.principal, registry)
 
     async def go(board: BoardSnapshot, queue: MergeQueue, signer: tuple[ReceiptIdentity, ...]) -> TakeResult:
-        mode = await choose_sandbox_mode(
-            SandboxMode(sandbox) if sandbox else _read_last_sandbox_mode(home), SandboxMode.PROTECT, print_message
-        )
+        mode = read_sandbox_mode(home, sandbox)
+        WorkspaceOptions(sandbox=mode).store(home)
         if (board.rules.check or board.rules.setup) and not (dry_run or (no_check and no_verify)):
             await confirm_shared_databases(home, print_message, ask_yes_or_no if is_user_present() else None)
         return await MergedWorkTaker(
@@ -121,12 +113,6 @@ def take(
         print_json(taken)
     else:
         click.echo("\n".join(_format_take_result(taken, request)))
-
-
-def _read_last_sandbox_mode(home: RepositoryHome) -> SandboxMode | None:
-    record = load_run_record(home)
-    mode = dict(pairwise(record.options)).get("--sandbox") if record else None
-    return SandboxMode(mode) if mode else None
 
 
 def _format_take_result(taken: TakeResult, request: TakeOptions) -> Iterator[str]:

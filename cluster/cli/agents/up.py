@@ -31,6 +31,7 @@ from cluster.cli.agents.agent_options import (
     memory_option,
     require_no_placeholder,
     run_budget_option,
+    sandbox_option,
     teardown_option,
 )
 from cluster.cli.agents.council_options import (
@@ -209,12 +210,7 @@ def _parse_ip_address(_context: click.Context, _option: click.Parameter, value: 
 @allow_commands_option
 @memory_option
 @run_budget_option
-@click.option(
-    "--sandbox",
-    type=click.Choice([mode.value for mode in SandboxMode]),
-    help="Limit what agents, setup and check can access; see docs/agents.md#the-sandbox. "
-    "Default: strict with --service, protect with --agent, else off.",
-)
+@sandbox_option
 @click.option(
     "--base",
     metavar="BRANCH",
@@ -350,7 +346,7 @@ def up(
     the agents. Ctrl-C stops it, and the next `swoosh up` continues from there.
 
     Later runs remember --check, --setup, --protect, --cache, --base, --approvals, --tries, --follow-ups, --forge,
-    --stack, --council, --roles, --listen, --env, --teardown and the budgets.
+    --stack, --council, --roles, --listen, --env, --teardown, --sandbox and the budgets.
     """
     from cluster.agents.evidence.policy.conclusions import EvidenceMode
     from cluster.agents.local.council import CouncilOptions
@@ -454,12 +450,7 @@ def up(
     rules = BoardRuleOptions(
         base, check, approvals, tries, setup, protect or None, cache or None, task_budget, day_budget, follow_ups
     )
-    if sandbox:
-        mode = SandboxMode(sandbox)
-    elif service:
-        mode = SandboxMode.STRICT
-    else:
-        mode = None
+    mode = SandboxMode(sandbox) if sandbox else None
     can_ask = run_mode is not RunMode.SERVICE and is_user_present()
     request = UpOptions(
         repository, lists, rules, cluster, agents, mode, run_mode, page_port, tag=tag,

@@ -112,7 +112,8 @@ class DevCluster:
         """
         key = str(dev_folder.get_helper_key_path(self.folder))
         excluded = ("--except", sample.project) if sample else ()  # its `swoosh up` serves it
-        command = build_swoosh_command("helper", "--endpoint", ",".join(self.endpoints), "--key", key, *excluded)
+        options = ("--endpoint", ",".join(self.endpoints), "--key", key, "--check-sandbox-later", *excluded)
+        command = build_swoosh_command("helper", *options)
         variables = {"XDG_CACHE_HOME": str(self.folder / "cache")}  # so that its clones go with the cluster
         return SupervisedService(
             "helper", command, variables, log=None, watchdog=partial(stop_tree_if_parent_dies, self.folder)

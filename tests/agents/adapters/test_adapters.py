@@ -95,7 +95,8 @@ def test_no_agent_gets_a_blanket_permission(machine, name, role):
     assert not [
         word for word in started.words[1:] if word in ("yolo", "--auto") or "danger" in word or "bypass" in word
     ]
-    assert started.writable[0].is_dir() and all(path.is_relative_to(machine) for path in started.writable)
+    assert started.grant.state[0].path.is_dir()
+    assert all(each.path.is_relative_to(machine) for each in started.grant.state)
     assert list_installed_agents() == list(KNOWN_AGENT_NAMES)
 
 

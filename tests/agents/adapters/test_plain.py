@@ -55,8 +55,9 @@ def test_a_strict_sandbox_lets_a_known_agent_in_a_command_keep_its_state(tmp_pat
     monkeypatch.setenv("CODEX_HOME", str(tmp_path / "state"))
     adapter = PlainCommandAdapter(["sh", "-c", "make && codex exec -"])
     access = AgentAccessGrant(ShellAccess.TOOLS, tmp_path)
-    assert adapter.build_invocation(job(), tmp_path, "", access).writable == (tmp_path / "state",)
-    assert PlainCommandAdapter(["sh", "-c", "make"]).build_invocation(job(), tmp_path, "", access).writable == ()
+    grant = adapter.build_invocation(job(), tmp_path, "", access).grant
+    assert [each.path for each in grant.state] == [tmp_path / "state"] and "CODEX_*" in grant.variables
+    assert PlainCommandAdapter(["sh", "-c", "make"]).build_invocation(job(), tmp_path, "", access).grant.state == ()
 
 
 @pytest.mark.parametrize(

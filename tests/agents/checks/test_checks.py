@@ -99,9 +99,10 @@ async def test_many_passes_do_not_push_out_a_failure(user, monkeypatch):
 
 @needs("bwrap")
 async def test_a_sandboxed_check_reaches_neither_stored_caches_nor_outputs(user):
-    rules = {"sandbox": SandboxMode.PROTECT, "caches": ("out",)}
+    rules = {"sandbox": SandboxMode.STRICT, "caches": ("out",)}
     await passes(user, "mkdir out; touch out/kept", **rules)
-    write = f"for each in ../../_caches/planted {user.top}/.git/swoosh/checks; do mkdir -p $each; >$each/planted; done"
+    places = f"../../_caches/planted {user.top}/.git/swoosh/checks"
+    write = f"for each in {places}; do mkdir -p $each && >$each/planted || :; done"
     await passes(user, f"test -e out/kept; {write}", **rules)
     assert not list(user.folder.rglob("planted"))
 

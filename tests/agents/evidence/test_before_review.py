@@ -6,7 +6,6 @@ import pytest
 
 from cluster.agents.checks import running
 from cluster.agents.checks.turns import CheckLock
-from cluster.agents.evidence.checker import GitEvidenceChecker
 from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.workspace.factory import WorkspaceFactory
@@ -15,7 +14,7 @@ from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
 from tests.helpers.agents.merging import sure
 from tests.helpers.agents.scripts import ScriptedTeam, until
-from tests.helpers.needs import needs, needs_linux
+from tests.helpers.needs import needs_linux
 from tests.helpers.standins import scripted_claude
 
 pytestmark = pytest.mark.system
@@ -170,21 +169,3 @@ async def test_the_queue_repeats_a_check_alone_that_has_failed_beside_another(st
         assert not was_alone()
         port.unlink()
     assert (await checking).passed
-
-
-@needs("bwrap")
-async def test_a_worker_without_a_sandbox_runs_the_check_in_that_of_the_queue(story):
-    home = await find_repository_home(story.where)
-    home.folder.mkdir(exist_ok=True)
-    running.store_sandbox_mode(home, SandboxMode.PROTECT)
-    checker = GitEvidenceChecker(WorkspaceFactory(home, SystemClock(), SandboxMode.OFF), 60)
-    command = f"touch {story.where}/escaped; true"
-    result = await checker.run_command_on_commit(story.base, TaskRules("main"), command, alone=False, with_report=False)
-    assert result.passed and not (story.where / "escaped").exists()
-
-
-async def test_workers_test_in_the_stricter_of_their_own_sandbox_and_that_of_the_queue(story):
-    home = await find_repository_home(story.where)
-    home.folder.mkdir(exist_ok=True)
-    running.store_sandbox_mode(home, SandboxMode.PROTECT)
-    assert [running.choose_stricter_sandbox_mode(home, own) for own in SandboxMode] == ["protect", "protect", "strict"]

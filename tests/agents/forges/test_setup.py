@@ -317,7 +317,11 @@ async def test_an_agent_that_looks_for_the_token_does_not_find_it(user, monkeypa
     assert inside(workspace, "git remote get-url origin") == "https://git.example/team/atlas.git"
     found = attempt_to(workspace, f"grep -rl {TOKEN} {user.folder}").stdout.splitlines()
     assert len(found) == (6 if mode is SandboxMode.OFF else 0), found
-    if mode is SandboxMode.PROTECT:
+    if mode is SandboxMode.STRICT:
+        user.sh("git config swoosh.privateDependencies true")
+        workspace = await user.open(mode)
+        assert not attempt_to(workspace, f"env | grep {TOKEN}").stdout
+        assert not attempt_to(workspace, f"grep -rl {TOKEN} {user.folder}").stdout
         assert inside(workspace, "cat ~/.netrc; git config user.name").splitlines() == [
             "machine packages.example",
             "Pat",

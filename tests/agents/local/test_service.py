@@ -22,6 +22,7 @@ from cluster.agents.local.up_options import UpOptions
 from cluster.agents.policy.rules import BoardRuleOptions
 from cluster.agents.policy.startup.start import RunMode
 from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.settings import read_sandbox_mode
 from cluster.agents.workspace.tool_caches import TOOL_CACHES_FOLDER_NAME
 from cluster.cli.agents.service import install_service, remove_service
 from cluster.cli.agents.up import up
@@ -192,11 +193,12 @@ def test_options_for_one_run_are_refused(option):
 
 
 def test_a_service_has_the_strict_sandbox_by_default(atlas, monkeypatch):
+    monkeypatch.delenv("SWOOSH_SANDBOX")
     requests = []
     monkeypatch.setattr("cluster.cli.agents.up._run_up_with_options", requests.append)
     result = CliRunner().invoke(up, [str(atlas.path), "--service", "--agent", "claude"])
     assert result.exit_code == 0, result.output
-    assert "--sandbox strict" in " ".join(requests[0].list_options_for_restart())
+    assert read_sandbox_mode(None, requests[0].sandbox) is SandboxMode.STRICT
 
 
 async def test_only_old_caches_and_the_work_on_tasks_that_were_merged_long_ago_are_removed(home, atlas):

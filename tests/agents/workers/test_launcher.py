@@ -102,7 +102,9 @@ async def test_what_the_agent_does_is_shown_as_clean_text(workspace):
     assert shown[:3] == [("ada-1", "I look."), ("ada-1", "Now."), ("ada-1", "Bash: make")]
     assert execution.activity == "Bash: make " + "x" * 189
     assert execution.usage.input_tokens == 7 and execution.usage.cost_micros is None
-    assert workspace.writable[0] == workspace.folder.parent / ".claude" and workspace.writable[0].is_dir()
+    assert (
+        workspace.grant.state[0].path == workspace.folder.parent / ".claude" and workspace.grant.state[0].path.is_dir()
+    )
 
 
 async def test_an_agent_that_keeps_trying_a_bad_key_is_stopped(workspace):

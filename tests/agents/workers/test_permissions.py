@@ -15,7 +15,6 @@ from cluster.agents.policy.attempts.permissions import format_denied_command_war
 from cluster.agents.workers.launcher import AgentProcessLauncher
 from cluster.agents.workers.run_budget import RunBudget
 from cluster.agents.workers.supervisor import WorkStopped
-from cluster.agents.workspace.sandbox import choose_sandbox_mode, get_default_sandbox_mode
 from cluster.git.errors import RepositoryError
 from cluster.runtime.clock import SystemClock
 from swoosh.state import Attempt, AttemptCause, BoardTask, Budget, Finding, FindingKind
@@ -170,7 +169,7 @@ async def test_the_budget_of_a_run_stops_a_program_and_starts_no_other(user, wor
 
 
 @needs("bwrap")
-async def test_any_command_comes_without_docker_and_clouds_except_the_agents_own(user, programs, monkeypatch):
+async def test_an_agent_comes_without_docker_and_clouds_except_the_agents_own(user, programs, monkeypatch):
     write(user.home_folder, {".aws/credentials": "aws ", ".kube/config": "kube ", "key.json": "google "})
     monkeypatch.chdir(user.home_folder)
     with socket.socket(socket.AF_UNIX) as stand_in:
@@ -186,18 +185,11 @@ async def test_any_command_comes_without_docker_and_clouds_except_the_agents_own
         launching = AgentProcessLauncher(PlainCommandAdapter(["claude"]), user.folder / "logs", SystemClock(), **how)
         return (await launching.prepare_agent_run(job(), workspace).run()).reply.split()
 
-    assert await seen() == ["aws", "kube", "google", "secret", "docker"]
-    assert await seen(allows_commands=True) == []
+    assert await seen() == await seen(allows_commands=True) == []
     write(user.home_folder, {".claude/settings.json": {"env": {"CLAUDE_CODE_USE_BEDROCK": "1"}}})
-    assert await seen(allows_commands=True) == ["aws", "secret"]
-
-
-async def test_any_command_is_not_allowed_without_a_sandbox_by_accident(programs, monkeypatch):
-    monkeypatch.setenv("PATH", str(programs))
-    default = get_default_sandbox_mode(has_adapter=False, allows_commands=True)
-    with pytest.raises(RepositoryError, match="--allow-commands needs a sandbox"):
-        await choose_sandbox_mode(None, default, print)
-    assert await choose_sandbox_mode(SandboxMode.OFF, default, print) is SandboxMode.OFF
+    assert await seen() == ["aws", "secret"]
+    write(user.home_folder, {".claude/settings.json": {"env": {"CLAUDE_CODE_USE_VERTEX": "1"}}})
+    assert await seen() == ["google"]
 
 
 @pytest.mark.parametrize(
@@ -230,11 +222,11 @@ async def test_an_agent_whose_own_sandbox_does_not_start_is_refused_with_ways_th
     is_outside = f"test $(readlink /proc/self/ns/pid) = '{os.readlink('/proc/self/ns/pid')}'"
     script(programs / "codex", f"{is_outside} || {{ echo 'bwrap: No permissions to create a namespace'; exit 1; }}")
     with pytest.raises(RepositoryError, match=r"inside SWOOSH's \(bwrap: No perm.*--sandbox off.*danger-full-access"):
-        await check("codex", SandboxMode.PROTECT)
+        await check("codex", SandboxMode.STRICT)
     assert len(await check("codex", SandboxMode.OFF)) == 1
     assert len(await check("codex --sandbox danger-full-access", SandboxMode.STRICT)) == 1
     script(programs / "codex", "echo unexpected argument; exit 2")
-    assert "not known whether" in (await check("codex", SandboxMode.PROTECT))[1]
+    assert "not known whether" in (await check("codex", SandboxMode.STRICT))[1]
 
 
 async def test_an_agent_may_start_and_call_the_application_unless_a_stranger_wrote_its_task(user, workspace):

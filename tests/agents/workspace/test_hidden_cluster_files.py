@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.agents.workspace.sandbox import _list_secret_paths_for_key_file
+from cluster.agents.workspace.sandbox.credentials import _list_secret_paths_for_key_file
 from tests.helpers.node.terminal import run_command
 
 

@@ -63,8 +63,9 @@ async def kept(user):
     return sorted((await user.workspaces()).root.glob(f"{prepared.SETUP_CACHE_FOLDER_NAME}/*/files"))
 
 
-@pytest.mark.parametrize("sandbox", [SandboxMode.OFF, pytest.param(SandboxMode.PROTECT, marks=pytest.mark.system)])
+@pytest.mark.parametrize("sandbox", [SandboxMode.OFF, pytest.param(SandboxMode.STRICT, marks=pytest.mark.system)])
 async def test_a_copy_names_its_own_workspace_and_has_no_edit_of_an_agent(user, sandbox):
+    user.sh("touch ~/runs; git config swoosh.writable ~/runs")
     first = await user.open(sandbox, setup=SETUP)
     inside(first, "echo edited >>.venv/installed; echo first >readme")
     second = await user.open(sandbox, setup=SETUP, task="lexer")
@@ -232,7 +233,7 @@ def test_poetry_installs_into_the_workspace_whatever_the_user_has_set(tmp_path):
 
 
 async def test_the_sandbox_is_not_started_with_programs_of_the_workspace(user):
-    workspace = await user.open(SandboxMode.PROTECT, setup=SETUP)
+    workspace = await user.open(SandboxMode.STRICT, setup=SETUP)
     for name in ("env", "bwrap"):
         script(workspace.folder / ".venv" / "bin" / name, "echo replaced")
     assert inside(workspace, "tool") == "hello"

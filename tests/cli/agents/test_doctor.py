@@ -63,11 +63,13 @@ def machine(tmp_path, monkeypatch):
     return Machine(tmp_path, monkeypatch)
 
 
-def test_a_bare_machine_is_told_what_to_install(machine):
+def test_a_bare_machine_is_told_what_to_install(machine, monkeypatch):
+    assert machine.examined()["sandbox"].startswith("warning: it is off")
+    monkeypatch.delenv("SWOOSH_SANDBOX")
     found = machine.examined()
     assert found["git"].startswith("ok: version 2.") and found["repository"] == f"ok: {machine.top}"
     assert found["agents"].startswith("problem") and "npm install -g @openai/codex`" in found["agents"]
-    assert found["sandbox"].startswith("warning: There is no sandbox")
+    assert found["sandbox"].startswith("problem") and "apt install bubblewrap" in found["sandbox"]
 
 
 @pytest.mark.parametrize(("script", "said"), [("echo git version 2.9.5", "2.9.5 is too old"), ("exit 1", "not start")])

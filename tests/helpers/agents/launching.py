@@ -5,7 +5,7 @@ import json
 import os
 from dataclasses import replace
 
-from cluster.agents.interfaces import AgentIdentity, AgentJob, ApplicationEnvironment, PreparedCommand
+from cluster.agents.interfaces import NO_GRANT, AgentIdentity, AgentJob, ApplicationEnvironment, PreparedCommand
 from cluster.agents.transcripts.files import get_entries_file_path
 from swoosh.state import AttemptRole
 
@@ -18,12 +18,12 @@ def job(**changes):
 
 
 class Folder:
-    """As much of a workspace as a launcher uses. ``writable`` is what the latest command may write beside it."""
+    """As much of a workspace as a launcher uses. ``grant`` is that of the latest command."""
 
     def __init__(self, root):
         self.folder = root / "folder"
         self.scratch_folder = root / "scratch"
-        self.writable = ()
+        self.grant = NO_GRANT
         self.caches = ()
         self.offline_variables = {}
         self.replaced_settings = ()
@@ -34,8 +34,8 @@ class Folder:
     def unlink(self, name):
         (self.folder / name).unlink(missing_ok=True)
 
-    def command(self, words, *, writable=(), hidden=()):
-        self.writable = writable
+    def command(self, words, *, grant=NO_GRANT):
+        self.grant = grant
         return PreparedCommand(tuple(words), self.folder, {**os.environ, "PWD": str(self.folder)})
 
 

@@ -32,6 +32,7 @@ class User:
         self._attempts = 0
         for name in [each for each in os.environ if each.startswith(("GIT_", "XDG_", "SWOOSH_"))]:
             monkeypatch.delenv(name)
+        monkeypatch.setenv("SWOOSH_SANDBOX", "off")
         monkeypatch.setenv("HOME", str(self.home_folder))
         monkeypatch.setenv("GIT_CONFIG_NOSYSTEM", "1")
         for each in (self.top, self.home_folder):
@@ -85,15 +86,15 @@ class User:
         return dict(line.split() for line in listed.splitlines())
 
 
-def attempt_to(workspace: GitWorkspace, script: str, *writable: Path) -> subprocess.CompletedProcess[str]:
+def attempt_to(workspace: GitWorkspace, script: str) -> subprocess.CompletedProcess[str]:
     """Run a script as the agent's command. It may fail."""
-    command = workspace.command(("sh", "-ec", _FAILS + script), writable=writable)
+    command = workspace.command(("sh", "-ec", _FAILS + script))
     return _run(command.arguments, command.folder, dict(command.environment))
 
 
-def inside(workspace: GitWorkspace, script: str, *writable: Path) -> str:
+def inside(workspace: GitWorkspace, script: str) -> str:
     """What a script prints that runs as the agent's command."""
-    return _checked(attempt_to(workspace, script, *writable))
+    return _checked(attempt_to(workspace, script))
 
 
 def _run(words: tuple[str, ...], folder: Path, variables: dict[str, str] | None) -> subprocess.CompletedProcess[str]:

@@ -118,7 +118,7 @@ def list_workspace_items(home: RepositoryHome, clock: Clock) -> Iterator[Cleanup
             if record.agent
             else try_lock_file(records.get_lock_file_path(record.folder))
         )
-        folders[_release_if_acquired(lock)] += [record.folder, record.scratch]
+        folders[_release_if_acquired(lock)] += [record.folder, record.scratch, record.private]
     yield build_cleanup_item_from_paths(
         "abandoned workspaces, once their work is saved",
         Removability.UNNEEDED,

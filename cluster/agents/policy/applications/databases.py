@@ -28,6 +28,9 @@ _CONNECTION_STRING_PATTERN = re.compile(r"(?i)(?:^|[ ;\"])(?:dbname|database|ini
 _SYSTEMS = "(?:DB|DATABASE|PG|POSTGRES(?:QL)?|MYSQL|MARIADB|MONGO(?:DB)?|MSSQL|SQL|TYPEORM)"
 _DATABASE_VARIABLE_PATTERN = re.compile(rf"(?i)(?:\w+_)?{_SYSTEMS}_*(?:NAME|DB|DBNAME|DATABASE)")
 _HOST_VARIABLE_PATTERN = re.compile(rf"(?i)(?:\w+_)?{_SYSTEMS}_*(?:HOST|HOSTNAME|SERVER)")
+_SERVER_VARIABLE_PATTERN = re.compile(
+    rf"(?i)(?:\w+_)?(?:{_SYSTEMS}|REDIS|ELASTICSEARCH|CASSANDRA)_*(?:HOST(?:NAME|ADDR)?|SERVER|SERVICE|UR[LI]|DSN)"
+)
 _FILE_VARIABLE_PATTERN = re.compile(r"(?i)(?:DB|DATABASE|SQLITE)(?:_(?:DB|PATH|FILE|FILENAME|URL))*")
 _SERVER_SETTING_PATTERN = re.compile(
     r"""(?i)(?:db\.backends\.|\b(?:adapter|dialect|client|driver)["']? *[:=] *["']?)(postg|pg\b|mysql|mariadb)"""
@@ -74,6 +77,11 @@ def find_databases_in_variables(
         for name, value in variables.items()
         if value and name not in templates and _HOST_VARIABLE_PATTERN.fullmatch(name)
     ]
+
+
+def is_database_variable(name: str, value: str) -> bool:
+    """Return whether the variable names a database, or the server of one."""
+    return bool(_recognize_variable(None, name, value) or _SERVER_VARIABLE_PATTERN.fullmatch(name))
 
 
 def find_databases_in_settings(text: str, file: str, templates: Mapping[str, str]) -> list[SharedDatabase]:

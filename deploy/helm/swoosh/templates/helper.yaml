@@ -35,6 +35,7 @@ spec:
             - {name: SWOOSH_ENDPOINTS, value: {{ quote .Values.cluster.serviceUrl }}}
             - {name: SWOOSH_CLUSTER_ID, value: {{ quote .Values.cluster.id }}}
             - {name: SWOOSH_HELPER_STARTED_BY, value: apply}
+            - {name: SWOOSH_SANDBOX, value: "off"}
             - {name: HOME, value: /app/data}
             {{- include "swoosh.items" .Values.helper.extraEnv | nindent 12 }}
           volumeMounts:
