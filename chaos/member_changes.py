@@ -89,6 +89,7 @@ async def measure_member_changes(directory: Path) -> Result:
         "init", home, "--nodes", 1, "--base-port", base, "--windows", "always_open", "--insecure-signers"
     )
     cluster = LiveCluster(home)
+    cluster.set_readers("anybody")
     balancer = Haproxy.of_nodes(directory, list(urls.values()))
     journal = HistoryJournal(directory / "history.jsonl")
     try:

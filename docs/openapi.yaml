@@ -1794,7 +1794,7 @@ paths:
 
 components:
   securitySchemes:
-    readToken: {type: http, scheme: bearer, description: "Required for reads if the node has `http.read_tokens`, or `http.readers` is `keys`. It is a token from that file, which opens all projects, or one that a key has signed (`swoosh identity token`), which opens that key's projects. A node asks for it with the response header `X-Swoosh-Token-Seconds`"}
+    readToken: {type: http, scheme: bearer, description: "Required for reads, unless `http.readers` admits the caller without one. It is a token from `http.read_tokens`, which opens all projects, or one that a key has signed (`swoosh identity token`), which opens that key's projects. A node asks for it with the response header `X-Swoosh-Token-Seconds`"}
     whooshToken:
       type: http
       scheme: bearer

@@ -91,7 +91,8 @@ class Nodes(Requests):
         certificate = self._cluster.directory / "tls.crt"
         write_private_file(key, pem := generate_private_key_pem())
         certificate.write_bytes(create_self_signed_certificate(pem, key.name, ["localhost"], datetime.now(UTC)))
-        self._configure_http(f'readers = "keys"\ntls_certificate = "{certificate}"\ntls_key = "{key}"')
+        self._cluster.set_readers("keys")
+        self._configure_http(f'tls_certificate = "{certificate}"\ntls_key = "{key}"')
         return {"SWOOSH_LB_NODE_CA": str(certificate), "SWOOSH_LB_NODE_NAME": "localhost"}
 
     def _configure_http(self, line: str) -> None:

@@ -25,7 +25,9 @@ BALANCER_NAME = "swoosh.test"
 
 def _create_cluster(directory: Path, *names: str) -> LiveCluster:
     run_swoosh_checked("init", directory, "--windows", "always_open", *(f"--at={name}:{PORT}" for name in names))
-    return LiveCluster(directory)
+    cluster = LiveCluster(directory)
+    cluster.set_readers("anybody")
+    return cluster
 
 
 class Deployment:

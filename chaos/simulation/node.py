@@ -149,7 +149,7 @@ class NodeHost(Host["NodeProcess"]):
             keys={
                 "scrub_seconds": SCRUB_SECONDS * context.plan.rarer,
                 "project_cache_mib": 0 if context.plan.caches_one_project else 128,
-                "http": HttpSection(listen=f"{self.name}:0", rate_per_signer=0, rate_per_ip=0),
+                "http": HttpSection(listen=f"{self.name}:0", readers="anybody", rate_per_signer=0, rate_per_ip=0),
             },
             timing=RaftTiming(heartbeat=context.plan.heartbeat),
             keep=LogRetentionLimits(entries=context.plan.keep_entries),

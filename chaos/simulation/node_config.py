@@ -21,7 +21,7 @@ def build_node_config(
     """
     install = SnapshotInstallSection(mib_per_second=cast(int, install_rate / BYTES_PER_MIB))
     parts = {
-        "http": HttpSection(listen=f"{name}:0"),
+        "http": HttpSection(listen=f"{name}:0", readers="anybody"),
         "peer": PeerSection(listen=f"{name}:0"),
         "install": install,
         **keys,

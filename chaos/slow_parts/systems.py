@@ -49,6 +49,7 @@ class SwooshNodes:
     def __init__(self, directory: Path, version: Path, *, uses_haproxy: bool) -> None:
         run_swoosh_checked("init", directory, *(f"--at={host}:{PORT}" for host in FIRST_HOSTS), version=version)
         self._cluster = _ClusterOnHosts(directory)
+        self._cluster.set_readers("anybody")
         self._cluster.versions = dict.fromkeys(NODES.values(), version)
         for host in FIRST_HOSTS:
             self._cluster.register_node(NODES[host], URLS[host])

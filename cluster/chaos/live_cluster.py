@@ -15,6 +15,7 @@ from typing import Any
 
 from cluster.chaos.nodes import ObservedCluster
 from cluster.chaos.programs import BackgroundProgram, ExpectationFailed, find_free_base_port, run_swoosh_checked, swoosh
+from cluster.config.editing import set_toml_keys
 from cluster.directory.files import RECIPIENTS_FILE_NAME
 from cluster.directory.files import replace_file_keeping_owner as replace_file
 from cluster.network.node_list import NODE_LIST_FILE_NAME, NodeList, build_serve_command
@@ -52,11 +53,19 @@ class LiveCluster(ObservedCluster):
     ) -> LiveCluster:
         """Create a cluster on free ports by running ``swoosh init`` with the extra ``options``.
 
-        ``version`` is the folder of the SWOOSH version that runs the command.
+        ``version`` is the folder of the SWOOSH version that runs the command. Checkers and load generators read such a
+        cluster's made-up data without a key, so anybody may read it until `set_readers` changes that.
         """
         ports = ("--base-port", find_free_base_port(nodes))
         run_swoosh_checked("init", directory, "--nodes", nodes, *ports, *options, version=version)
-        return cls(directory)
+        made = cls(directory)
+        made.set_readers("anybody")
+        return made
+
+    def set_readers(self, readers: str | None) -> None:
+        """Set `http.readers` in every node's configuration, or remove that key."""
+        for path in self._configs.values():
+            replace_file(path, set_toml_keys(path.read_text(), "http", {"readers": readers}).encode())
 
     def register_node(self, node: str, url: str) -> None:
         """Add a node to this object's list of nodes, without starting it.

@@ -48,8 +48,9 @@ class HttpSection(ConfigSection, frozen=True):
     read_tokens: Live[str] = ""
     """Sealed file with bearer tokens, one per line. If this is set, every read needs a token, except for the health
     checks, the manual and the metrics that name no project."""
-    readers: Literal["anybody", "keys"] = "anybody"
-    """Who may read if `read_tokens` is not set: `anybody`, or `keys` to let each key read its own projects."""
+    readers: Literal["keys", "owner", "anybody", ""] = ""
+    """Who may read if `read_tokens` is not set: `keys` lets each key read its own projects, `owner` also admits the
+    local user who runs the node, and `anybody` needs no key. Empty means `keys` once statechart 13 is active."""
     hosts: str = ""
     """The host names by which clients reach this node, separated by commas. If this is set, a request for any other
     name needs a token, unless it is a proposal or a webhook. Requests for an IP address are always allowed."""

@@ -3,6 +3,7 @@
 Relative paths are relative to the configuration file.
 """
 
+import dataclasses
 from collections.abc import Mapping, Set
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_network
@@ -32,6 +33,7 @@ from cluster.shhh.policy import BUILT_IN, SecretPolicy
 from cluster.storage.history import DAY_US, HISTORY_DIRECTORY_NAME, HistoryLimits
 from cluster.storage.snapshot_install import find_current_store_path
 from swoosh import genesis as genesis_document
+from swoosh.chart import Chart
 from swoosh.errors import Malformed
 from swoosh.genesis import Genesis
 
@@ -116,6 +118,26 @@ class NodeConfig:
     def witness_path(self) -> Path:
         """Return the path of the witness file, which records how far the node's store has been synced to disk."""
         return self.data_dir / "witness"
+
+    @property
+    def has_default_readers(self) -> bool:
+        """Return whether the configuration does not say who may read."""
+        return not self.file.http.readers and not self.file.http.read_tokens
+
+    @property
+    def readers(self) -> str:
+        """Return the value of `http.readers` that is in force."""
+        is_closed_by_default = self.has_default_readers and self.read_tokens
+        return self.file.http.readers or ("keys" if is_closed_by_default else "anybody")
+
+    def fit_to_statechart(self, chart: Chart) -> NodeConfig:
+        """Return this configuration with the default for reads that applies while ``chart`` is active.
+
+        This serves upgrades from 0.14.0, whose nodes let anybody read by default.
+        """
+        if not self.has_default_readers:
+            return self
+        return dataclasses.replace(self, read_tokens=UNMATCHABLE_READ_TOKENS if chart.closes_reads else ())
 
     def load_peer_credentials(self) -> NodeTlsCredentials:
         """Load the certificate that this node presents to other members, and its key.
@@ -250,7 +272,7 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
                 age_us=file.history.keep_days * DAY_US,
                 min_free_bytes=file.disk.free_min_mib * BYTES_PER_MIB,
             ),
-            read_tokens=read_tokens or (UNMATCHABLE_READ_TOKENS if file.http.readers == "keys" else ()),
+            read_tokens=read_tokens or (() if file.http.readers == "anybody" else UNMATCHABLE_READ_TOKENS),
             hosts=frozenset(file.http.parse_host_names()),
             policy=_load_policy(files, file.policy.file) if file.policy.file else BUILT_IN,
             outbound=replace(file.outbound, authorities=str(files.resolve_path(file.outbound.authorities) or "")),
@@ -269,7 +291,7 @@ def build_config(file: ConfigFile, folder: Path, notices: tuple[str, ...] = (), 
 def _load_read_tokens(files: ReferencedFiles, name: str) -> tuple[SecretString, ...]:
     """Load the tokens for read requests from the encrypted file ``name``. Skip lines that begin with ``#``.
 
-    If ``name`` is empty, return no tokens, which means that reads need no token.
+    If ``name`` is empty, return no tokens.
     """
     lines = files.decrypt_secret_file("http.read_tokens", name).splitlines()
     found = (word for line in lines if not line.lstrip().startswith("#") for word in line.split())

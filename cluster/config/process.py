@@ -59,13 +59,16 @@ def load_single_node_config(
 ) -> NodeConfig:
     """Load the configuration of a one-node cluster from the file ``path``.
 
-    The node's data is stored in the same directory as that file, which is below SWOOSH_WAL_DIR.
+    The node's data is stored in the same directory as that file, which is below SWOOSH_WAL_DIR. By default, anybody
+    may read from this node, as the guide of v1.0.0 does.
 
     Raises:
         Misconfigured: The configuration is invalid, as for ``load_config``.
     """
     others = {name: value for name, value in variables.items() if name != _INSECURE_SIGNERS_VARIABLE}
-    return load_config(path, others | {"SWOOSH_WAL_DIR": str(path.parent), "SWOOSH_SNAPSHOT_DIR": str(asked.snapshots)})
+    others |= {"SWOOSH_WAL_DIR": str(path.parent), "SWOOSH_SNAPSHOT_DIR": str(asked.snapshots)}
+    found = load_config(path, others)
+    return load_config(path, others | {"SWOOSH_HTTP_READERS": "anybody"}) if found.has_default_readers else found
 
 
 def enable_failpoint_from_environment(variables: Mapping[str, str] = os.environ) -> None:

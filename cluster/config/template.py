@@ -38,7 +38,7 @@ empty_disk = "wait"
 
 [http]
 listen = "{http}"
-readers = "{readers}"
+readers = "keys"
 trusted_proxies = {proxies}
 # For TLS, copy your certificate here, seal its key, and enable these lines:
 # tls_certificate = "tls.crt"
@@ -72,14 +72,14 @@ def render_config_file(
     members: Mapping[str, Address],
     insecure: bool = False,
     replaces: str = "",
-    private: bool = False,
+    readers: str = "keys",
 ) -> str:
     """Return the text of the `swoosh.toml` for a node whose directory is ``DIR/<node>/``.
 
     The text expects ``genesis.json`` and ``license.json`` in ``DIR``.
 
     With ``insecure``, callers of the WHOOSH-compatible routes need no token. ``replaces`` is the URL of a running
-    WHOOSH that the cluster will replace. With ``private``, only admins and invited keys may read from the node.
+    WHOOSH that the cluster will replace. An empty ``readers`` leaves that key out.
     """
     whoosh = (f"legacy_url = {json.dumps(replaces)}\n" if replaces else "") + (
         _INSECURE_WHOOSH_KEYS if insecure else ""
@@ -88,7 +88,7 @@ def render_config_file(
         node=node,
         cluster_id=cluster_id,
         http=format_address(http),
-        readers='readers = "keys"\n' if private else "",
+        readers=f'readers = "{readers}"\n' if readers else "",
         peer=format_address(peer),
         members=_render_members(members),
     )
@@ -104,14 +104,10 @@ def render_shared_config_file(
     proxies: Sequence[str],
     replaces: str,
 ) -> str:
-    """Return the text of the `swoosh.toml` that all nodes share.
-
-    Reads are restricted unless the cluster ``replaces`` a running WHOOSH, whose callers have no keys.
-    """
+    """Return the text of the `swoosh.toml` that all nodes share. ``replaces`` is the URL of a running WHOOSH."""
     text = SHARED_CONFIG_HEADER + _SHARED_CONFIG_TEMPLATE.format(
         cluster_id=cluster_id,
         http=format_address(http),
-        readers="anybody" if replaces else "keys",
         proxies=json.dumps(list(proxies)),
         peer=format_address(peer),
         members=_render_members(members),

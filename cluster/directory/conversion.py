@@ -34,7 +34,7 @@ from cluster.directory.licenses import OWN_LICENSE_ID, read_license, sign_licens
 from cluster.directory.new_genesis import load_usable_key
 from cluster.directory.node_folder import list_other_recipients
 from cluster.directory.per_node_directory import PerNodeDirectory
-from cluster.directory.platform_creation import BACKUP_KEY, HELPER_KEY, PROVIDER_KEY, StandardKey
+from cluster.directory.platform_creation import BACKUP_KEY, HELPER_KEY, PROMETHEUS_KEY, PROVIDER_KEY, StandardKey
 from cluster.directory.platform_directory import (
     APPLY_FILE,
     PREVIOUS_FOLDER,
@@ -190,7 +190,7 @@ def provide_keys(directory: PlatformDirectory, registered: Mapping[str, Identity
     """Make the keys that the directory lacks, or that were revoked. Return those that are not ``registered`` yet."""
     keys = {}
     files = {}
-    for each in (HELPER_KEY, BACKUP_KEY, *([PROVIDER_KEY] if has_own_license(directory) else ())):
+    for each in (HELPER_KEY, BACKUP_KEY, PROMETHEUS_KEY, *([PROVIDER_KEY] if has_own_license(directory) else ())):
         if (key := load_usable_key(directory.path, each, registered)) is None:
             if exists(directory.path / each.file):
                 files[f"{PREVIOUS_FOLDER}/{each.file}"] = (directory.path / each.file).read_bytes()

@@ -55,7 +55,7 @@ def move_to_node_folders(
     entropy: Entropy,
 ) -> PerNodeDirectory:
     """Create a directory in which each node has a store with the state of ``source``."""
-    create(path, Plan(len(at), at=at, private=True), clock, entropy, source)
+    create(path, Plan(len(at), at=at), clock, entropy, source)
     directory = PerNodeDirectory(path, ClusterSummary.read(path))
     if issue:
         tls = issue([host for host, _ in at])

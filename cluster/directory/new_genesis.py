@@ -126,6 +126,8 @@ def _edit_config(
     provisioner = directory.read_settings(directory.names[0]).environment
     values = {"cluster_id": cluster_id(genesis), "genesis": GENESIS_FILE_NAME, "license": LICENSE_FILE_NAME}
     text = set_toml_keys(directory.read_config_text(), "", values)
+    if not directory.read_settings(directory.names[0]).http.readers:  # the state may have an older statechart
+        text = set_toml_keys(text, "http", {"readers": "keys"})
     if provisioner.url and not provisioner.cluster_id:  # under a new id, it would create every asset again
         text = set_toml_keys(text, "environment", {"cluster_id": cluster_id(earlier.origin.genesis)})
     text = replace_members_section(text, {node.name: node.peer for node in nodes})

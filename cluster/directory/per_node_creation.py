@@ -82,8 +82,8 @@ class Plan:
     """
     people: Mapping[str, tuple[str, ...]] = field(default_factory=lambda: KEY_ROLES)
     """Maps the name of each person or program that gets a signing key to the roles of that key."""
-    private: bool = False
-    """Says whether only admins and invited keys may read from the cluster."""
+    readers: str = "keys"
+    """Is written as `http.readers`, so that a restored cluster is closed under an older statechart too."""
 
     def compute_node_addresses(self) -> dict[str, tuple[Address, Address]]:
         """Map each node's id to the HTTP address and the peer address at which others reach it."""
@@ -168,6 +168,6 @@ def _write_node_directories(
             members=members,
             insecure=plan.insecure,
             replaces=plan.replaces,
-            private=plan.private,
+            readers=plan.readers,
         )
         write_new_file(home / CONFIG_FILE_NAME, text.encode())

@@ -29,6 +29,7 @@ from cluster.directory.files import (
 from cluster.directory.genesis import GenesisOptions, build_genesis
 from cluster.directory.licenses import PROVIDER_KEY_FILE, sign_license
 from cluster.directory.platform_directory import PlatformDirectory, render_offline_recipients
+from cluster.directory.platforms import prometheus
 from cluster.directory.platforms.platform import (
     NewDeployment,
     NodeLocation,
@@ -38,7 +39,7 @@ from cluster.directory.platforms.platform import (
     load_platform,
 )
 from cluster.directory.preparation import prepare_directory
-from cluster.directory.summary import ADMIN_KEY_FILE, ClusterSummary
+from cluster.directory.summary import ADMIN_KEY_FILE, ClusterSummary, ReadsReview
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
 from cluster.security.secret_files import generate_age_identity
@@ -47,7 +48,7 @@ from swoosh import genesis as genesis_document
 from swoosh.client import Key
 from swoosh.genesis import Genesis, GenesisIdentity
 from swoosh.limits import CLUSTER_SIZES
-from swoosh.principal import BACKUP_ROLE
+from swoosh.principal import BACKUP_ROLE, READER_ROLE
 
 
 class StandardKey(NamedTuple):
@@ -63,7 +64,8 @@ ADMIN_KEY = StandardKey("admin", ADMIN_KEY_FILE, ("admin", "operator", "policy",
 PROVIDER_KEY = StandardKey("provider", PROVIDER_KEY_FILE, ("provider:license",))
 HELPER_KEY = StandardKey("helper", f"{HELPER_FOLDER}/helper.pem", ("proposer:*",))
 BACKUP_KEY = StandardKey("backup", f"{BACKUP_FOLDER}/backup.pem", (BACKUP_ROLE,))
-STANDARD_KEYS = (ADMIN_KEY, PROVIDER_KEY, HELPER_KEY, BACKUP_KEY)
+PROMETHEUS_KEY = StandardKey("prometheus", prometheus.KEY_FILE, (READER_ROLE,))
+STANDARD_KEYS = (ADMIN_KEY, PROVIDER_KEY, HELPER_KEY, BACKUP_KEY, PROMETHEUS_KEY)
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +99,8 @@ def create_for_platform(path: Path, plan: PlatformPlan, clock: Clock, entropy: E
     identities = (GenesisIdentity(each.name, key.principal, each.roles) for each, key in keys.items())
     genesis = build_genesis(node_keys, identities, plan.options, packaged_chart(), clock, entropy)
     rows = tuple(build_node_row(node, SHARED_CONFIG_FILE) for node in nodes)
-    summary = ClusterSummary(genesis_document.cluster_id(genesis), rows, platform=plan.platform)
+    review = ReadsReview.FINISHED if plan.options.replaces else None
+    summary = ClusterSummary(genesis_document.cluster_id(genesis), rows, platform=plan.platform, reads_review=review)
     directory = PlatformDirectory(path, summary)
     deployment = NewDeployment(path.absolute(), summary.cluster_id, nodes, plan.image)
     text = render_shared_config_file(

@@ -13,8 +13,9 @@ from cluster.directory.addresses import LOOPBACK_HOSTS
 from cluster.directory.apply_script import write_apply_script
 from cluster.directory.bootstrap_record import BOOTSTRAP_FILE_NAME
 from cluster.directory.checks import check_directory, list_host_names
-from cluster.directory.files import BACKUP_FOLDER, CONFIG_FOLDER, HELPER_FOLDER
+from cluster.directory.files import BACKUP_FOLDER, CONFIG_FOLDER, HELPER_FOLDER, write_files
 from cluster.directory.platform_directory import NODE_FILE_NAMES, PlatformDirectory
+from cluster.directory.platforms import prometheus
 from cluster.directory.platforms.platform import (
     GENERATED_FOLDER,
     ClusterDescription,
@@ -29,6 +30,7 @@ from cluster.runtime.version import VERSION
 from swoosh import canonical
 from swoosh.client import Key, pins
 from swoosh.hashing import compute_raw_sha256
+from swoosh.read_tokens import create_read_token
 
 
 class Preparation(NamedTuple):
@@ -46,6 +48,7 @@ def prepare_directory(directory: PlatformDirectory, clock: Clock) -> Preparation
             f"--for {directory.summary.platform}` again"
         )
     checked = check_directory(directory, clock)
+    _write_prometheus_token(directory)
     path = directory.path.absolute()
     config = _describe_files(path / CONFIG_FOLDER, checked.files)
     helper = _describe_job_files(path / HELPER_FOLDER)
@@ -83,6 +86,13 @@ def prepare_directory(directory: PlatformDirectory, clock: Clock) -> Preparation
     return Preparation(
         cluster, [*warnings, *_warn_of_uncovered_hosts(directory, cluster), *_warn_of_new_tls_key(directory)]
     )
+
+
+def _write_prometheus_token(directory: PlatformDirectory) -> None:
+    if exists(key := directory.path / prometheus.KEY_FILE):
+        token = create_read_token(Key.load(key), directory.cluster_id).encode()
+        if not exists(path := directory.path / prometheus.TOKEN_FILE) or path.read_bytes() != token:
+            write_files(directory.path, {prometheus.TOKEN_FILE: token})
 
 
 def _warn_of_uncovered_hosts(directory: PlatformDirectory, cluster: ClusterDescription) -> Iterator[str]:

@@ -23,6 +23,13 @@ class Conversion(StrEnum):
     FINISHED = "finished"
 
 
+class ReadsReview(StrEnum):
+    """Says how far `apply` has come with a cluster that 0.14.0 has left open to any reader."""
+
+    ANNOUNCED = "announced"
+    FINISHED = "finished"
+
+
 class NodeRow(msgspec.Struct, frozen=True, omit_defaults=True):
     """Describes a node by its base URL, its address for the other nodes, and its configuration file."""
 
@@ -53,6 +60,7 @@ class ClusterSummary(msgspec.Struct, frozen=True, omit_defaults=True):
     """The cluster may still be at one of these, until `apply` has finished a change of address or certificate."""
     spare_endpoints: tuple[str, ...] = ()
     """Lists the load balancers on other machines."""
+    reads_review: ReadsReview | None = None
 
     @property
     def addresses(self) -> tuple[str, ...]:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from aiohttp import web
 
+from cluster.config import NodeConfig
 from cluster.http import hosts
 from cluster.http.access import HttpAccessDenied, require_allowed_websocket_origin
 from cluster.http.rate import charge_whoosh_rate_limit, get_client_address, is_from_trusted_proxy
@@ -17,6 +18,7 @@ from cluster.http.refused_credentials import record_refused_caller
 from cluster.http.request import NODE_APP_KEY, get_request_context
 from cluster.http.responses import EarlyResponse
 from cluster.node.node import Node
+from cluster.runtime.socket_owner import is_connected_to_own_user
 from cluster.security import permissions
 from cluster.security.bearer_tokens import BearerCaller
 from cluster.security.callers import (
@@ -69,6 +71,8 @@ class AccessDecision(NamedTuple):
     scope: ProjectScope
     denial: Denial | None
     is_host_refused: bool = False
+    may_be_relayed: bool = True
+    """Is false if the next node would take the request for one of its owner, who runs this node too."""
 
     @property
     def wants_token(self) -> bool:
@@ -94,9 +98,12 @@ def decide_access(request: web.Request) -> AccessDecision:
     )
     caller = authenticate(known, headers.get("Authorization", ""), node.clock.wall_us() // 1_000_000)
     is_foreign_host = hosts.is_disallowed_host(headers.get("Host"), config.hosts)
-    if not config.read_tokens and not is_foreign_host:
+    admits_owner = _admits_owner(config)
+    is_proposal = route.permission is Permission.SIGNED_BODY
+    is_open = not config.read_tokens or (admits_owner and not is_proposal and _is_from_owner(request))
+    if is_open and not is_foreign_host:
         scope = ALL_PROJECTS
-    elif route.permission is Permission.SIGNED_BODY:
+    elif is_proposal:
         scope = NO_PROJECTS  # only the signer counts (checks.py), so the fast path may cache this decision
     else:
         scope = permissions.compute_caller_scope(caller)
@@ -107,7 +114,20 @@ def decide_access(request: web.Request) -> AccessDecision:
     denial = permissions.find_route_denial(route, caller, scope, project, is_trusted_proxy=is_proxy)
     if denial is None and route.permission is Permission.WHOOSH_ROLE:
         scope = ALL_PROJECTS  # also for the roles of `whoosh.anonymous`
-    return AccessDecision(route, caller, scope, denial)
+    return AccessDecision(route, caller, scope, denial, may_be_relayed=scope.is_all or is_proposal or not admits_owner)
+
+
+def _admits_owner(config: NodeConfig) -> bool:
+    return config.file.http.readers == "owner" and not config.file.http.read_tokens
+
+
+def _is_from_owner(request: web.Request) -> bool:
+    """Return whether a program of the user who runs this node has sent the request."""
+    transport = request.transport
+    if transport is None or transport.is_closing():
+        return False
+    own, peer = (transport.get_extra_info(name)[:2] for name in ("sockname", "peername"))
+    return is_connected_to_own_user(transport.get_extra_info("socket").fileno(), own, peer)
 
 
 class ReadDecisionCache:
@@ -124,6 +144,8 @@ class ReadDecisionCache:
     def decide(self, head: bytes, request: web.Request) -> AccessDecision:
         """Decide on a request with the given ``head``, on a route that does not ask for its address."""
         config = self._node.config
+        if _admits_owner(config):  # then the connection counts, and not only the head
+            return decide_access(request)
         second = self._node.clock.wall_us() // 1_000_000
         identities = self._node.machine.registry.cluster.identities
         basis = (second, config.read_tokens, config.hosts, config.whoosh, identities)

@@ -60,6 +60,8 @@ async def check_and_handle_request(
         decision = decide(request)
         context = get_request_context(request)
         if not decision.is_host_refused and (target := relay.find_relay_target(request)) is not None:
+            if not decision.may_be_relayed:
+                raise Malformed("this node passes on only its owner's requests; ask the member itself", Code.UNSIGNED)
             if request.method not in responses.READ_METHODS:
                 charge_address_rate_limit(request, 1)
             return await relay.relay_request(request, target, context.wait, get_client_address(request))

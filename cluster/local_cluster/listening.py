@@ -1,7 +1,7 @@
 """Opens a repository's own cluster to other machines, for `swoosh up --listen`.
 
-While the nodes listen for other machines, every read needs a token, even a read from this machine, because a request
-through a tunnel looks like a local request. Commands in the repository make theirs from the person's key.
+While the nodes listen for other machines, every read needs a token, whatever their configuration says. Commands in the
+repository make theirs from the person's key.
 """
 
 import errno

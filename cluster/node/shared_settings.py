@@ -38,7 +38,7 @@ def collect_shared_settings(config: NodeConfig) -> dict[str, Any]:
     return {
         "projects_per_signer": file.projects_per_signer,
         "policy": config.policy.hash,
-        "http.readers": file.http.readers,
+        "http.readers": config.readers,
         "http.read_tokens": sorted(set(map(str, config.read_tokens))) if file.http.read_tokens else None,
         "whoosh.anonymous": sorted(access.anonymous),
         "whoosh.tokens": {str(token): (who.name, sorted(who.roles), who.agent) for token, who in access.tokens.items()},

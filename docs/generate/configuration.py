@@ -195,7 +195,8 @@ Before you [add nodes](../operations.md#grow-a-single-node) to a single node tha
 - **If `swoosh init` made it without `--for`**, open the node's `swoosh.toml`. Set `peer.listen` and the entry in
   `[members]` to an address that the new nodes can reach.
 - **If `swoosh serve` made it without `--config`**, its cluster's directory is `$SWOOSH_WAL_DIR/group-of-one`. Edit the
-  node's `swoosh.toml` there in the same way, and name that directory in `swoosh member change`.
+  node's `swoosh.toml` there in the same way, set `http.readers`, restart the node, and name that directory in
+  `swoosh member change`.
 
 Until the change is sealed, the first node serves alone. If the new nodes fail, cancel the change; the edited addresses
 can stay.

@@ -1,7 +1,7 @@
 // Takes a project through two cycles, as the program in life-cycle.md does. Start the node as described there, and type:
 //
 //   npm install openapi-typescript typescript@5 @types/node
-//   npx openapi-typescript http://127.0.0.1:8101/openapi.json -o swoosh.d.ts
+//   npx openapi-typescript http://127.0.0.1:8101/docs/openapi.yaml -o swoosh.d.ts
 //   npx tsc --strict --module nodenext life-cycle.ts && node life-cycle.js
 
 import { createHash, createPrivateKey, createPublicKey, randomUUID, sign } from "node:crypto";
@@ -30,9 +30,10 @@ function canonical(value: unknown): string {
   return `{${fields.map(([name, each]) => `${JSON.stringify(name)}:${canonical(each)}`).join(",")}}`;
 }
 
-async function call<Result>(path: string, body?: object): Promise<Result> {
+async function call<Result>(path: string, body?: object, token?: string): Promise<Result> {
+  const get = { headers: token ? { Authorization: `Bearer ${token}` } : undefined };
   const post = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
-  return (await fetch(NODE + path, body && post)).json() as Promise<Result>;
+  return (await fetch(NODE + path, body ? post : get)).json() as Promise<Result>;
 }
 
 async function signature(kind: string, by: string, body: object): Promise<string> {
@@ -40,7 +41,14 @@ async function signature(kind: string, by: string, body: object): Promise<string
   return sign(null, Buffer.from(`swoosh/${kind}/v1\n${canonical({ ...body, cluster_id })}`), key(by)).toString("base64url");
 }
 
-const state = async () => (await call<Api["State"]>(`/state?project=${project}`)).projection;
+async function readToken(by: string): Promise<string> {
+  const { cluster_id } = await call<Api["Health"]>("/health");
+  const end = Math.floor(Date.now() / 1000) + 300;
+  const signed = sign(null, Buffer.from(`swoosh/expiring-read-token/v1\n${cluster_id}\n${end}`), key(by));
+  return `swoosh-read-${principal(by).slice(-64)}${signed.toString("hex")}-${end}`;
+}
+
+const state = async () => (await call<Api["State"]>(`/state?project=${project}`, undefined, await readToken("proposer"))).projection;
 
 /** A refusal names the state and the window that the proposal needs, and says how long to wait. */
 async function step(draft: Api["Step"], by = "proposer"): Promise<void> {

@@ -29,10 +29,6 @@ cat tls.crt ca.crt > c/config/tls.crt
 swoosh keys seal tls.key --into c
 sed -i '/^\[http\]/a tls_certificate = "tls.crt"\ntls_key = "tls.key.age"\nplain_http = "nobody"' c/config/swoosh.toml
 """
-ADD_TOKEN = """
-swoosh identity token --cluster c > c/keys/prometheus.token
-swoosh prepare c
-"""
 
 
 def control(verb, *words, code=0):
@@ -56,7 +52,6 @@ def run(machine, script, code=0):
 
 
 def check_monitoring_and_chaos(machine):
-    run(machine, ADD_TOKEN)
     run(machine, "systemd-run --unit scrape prometheus --config.file $PWD/c/generated/prometheus/prometheus.yml")
     query = "curl -s --retry 30 --retry-all-errors --retry-delay 1 -f localhost:9090/api/v1/query -d query=up==1"
     deadline = time.monotonic() + 120

@@ -23,6 +23,7 @@ from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security.secret_files import SecretError, SecretFileDecryptor
 from swoosh.client import Key
+from swoosh.read_tokens import parse_key_token
 from tests.helpers.common.caller_tls import Authority, pin_of
 from tests.helpers.node.terminal import run_command, swoosh
 
@@ -58,7 +59,15 @@ def add_read_token(directory):
 def test_a_new_cluster_is_closed_has_only_the_keys_that_it_needs_and_does_not_end(directory):
     roles = {each.name: each.roles for each in directory.load_genesis().identities if "node" not in each.roles}
     assert "admin" in roles.pop("admin")
-    assert roles == {"provider": ("provider:license",), "helper": ("proposer:*",), "backup": ("backup",)}
+    assert roles == {
+        "provider": ("provider:license",),
+        "helper": ("proposer:*",),
+        "backup": ("backup",),
+        "prometheus": ("reader",),
+    }
+    token = parse_key_token((directory.path / "keys/prometheus.token").read_text())
+    assert token.principal == Key.load(directory.path / "keys/prometheus.pem").principal
+    assert token.is_signed_for(directory.cluster_id) and token.expires_at is None
     node = directory.load_node_config("node-2")
     assert node.read_tokens and node.whoosh.profiles
     assert read_license(directory.license_path).expires_at == LICENSE_NO_END_MS
@@ -68,15 +77,40 @@ def test_a_new_cluster_is_closed_has_only_the_keys_that_it_needs_and_does_not_en
 
 
 @pytest.mark.slow
-def test_reads_are_open_for_the_callers_of_a_replaced_whoosh(tmp_path):
+def test_a_cluster_that_replaces_a_whoosh_is_open_only_by_choice(tmp_path):
     run_command("init", tmp_path, "--for", "kubernetes", "--replaces", "http://whoosh.example")
     node = open_platform_directory(tmp_path).load_node_config("node-1")
-    assert (node.read_tokens, node.whoosh.legacy_url, node.load_genesis().routes) == (
-        (),
+    assert (node.readers, node.whoosh.legacy_url, node.load_genesis().routes) == (
+        "keys",
         "http://whoosh.example",
         "legacy",
     )
+    edit(open_platform_directory(tmp_path), "http", readers="anybody")
     assert "anybody who reaches the cluster can read" in run_command("prepare", tmp_path)
+
+
+def turn_into_that_of_the_last_release(directory, readers):
+    for name in ("prometheus.pem", "prometheus.token"):
+        (directory.path / "keys" / name).unlink()
+    edit(directory, "http", readers=readers)
+
+
+@pytest.mark.parametrize(("answer", "readers"), [("y", "keys"), ("n", "anybody")])
+def test_apply_asks_once_whether_to_close_what_replaces_has_opened(directory, answer, readers):
+    turn_into_that_of_the_last_release(directory, "anybody")
+    edit(directory, "whoosh", legacy_url="http://whoosh.example")
+    assert "echo y | swoosh prepare" in run_command("prepare", directory.path, code=1)
+    asked = swoosh("prepare", directory.path, input=answer)
+    assert asked.exit_code == 0 and "then need a token" in asked.output
+    assert directory.read_settings("node-1").http.readers == readers
+    assert (directory.path / "keys/prometheus.token").exists() == (readers == "keys")
+    assert "then need a token" not in run_command("prepare", directory.path)
+
+
+def test_apply_says_who_needs_a_token_before_the_default_closes_a_cluster(directory):
+    turn_into_that_of_the_last_release(directory, None)
+    assert "Once statechart 13 is active, reads need a key" in run_command("prepare", directory.path)
+    assert directory.load_node_config("node-1").has_default_readers, "nodes of both releases serve alike until then"
 
 
 @pytest.mark.parametrize(

@@ -22,6 +22,7 @@ def directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Where the programs start: `my-cluster` is a running cluster of one node."""
     home = tmp_path_factory.mktemp("sdk")
     cluster = LiveCluster.create_on_free_ports(home / "my-cluster", nodes=1)
+    cluster.set_readers("owner")  # as in `swoosh dev`
     try:
         cluster.start()
         asyncio.run(cluster.wait_until_ready())

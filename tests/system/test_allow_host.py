@@ -48,7 +48,8 @@ async def test_a_key_gets_in_and_a_caller_without_one_is_told_the_option(tmp_pat
             await asyncio.to_thread(sam.stop)
             pat.stop()
             pat.start("--allow-host", "tunnel.example")
-            assert "sams" in (await keyless()).stdout
+            refused = await keyless()
+            assert refused.returncode and "a read token" in refused.stderr and "--allow-host" not in refused.stderr
     finally:
         sam.stop()
         pat.stop()

@@ -75,13 +75,14 @@ def test_redocly_finds_no_error(tmp_path):
 def test_both_programs_deliver_two_cycles_and_wrong_inputs_do_not_compile(tide, tmp_path):
     [(python, shown)] = read_programs(DOCS / "reference/life-cycle.md")
     with closing(LiveCluster.create_on_free_ports(tmp_path / "my-cluster", *tide, nodes=1)) as cluster:
+        cluster.set_readers("keys")
         cluster.start()
         url = cluster.nodes[asyncio.run(cluster.wait_until_ready())]
         typescript = (DOCS / "reference/life-cycle.ts").read_text()
         for name, text in {"life.py": python, "life.ts": typescript, "wrong.ts": WRONG_INPUTS}.items():
             (tmp_path / name).write_text(text.replace("http://127.0.0.1:8101", url))
         (tmp_path / "node_modules").symlink_to(MODULES)
-        run(tmp_path, MODULES / ".bin/openapi-typescript", f"{url}/openapi.json", "-o", "swoosh.d.ts")
+        run(tmp_path, MODULES / ".bin/openapi-typescript", f"{url}/docs/openapi.yaml", "-o", "swoosh.d.ts")
         run(
             tmp_path, MODULES / ".bin/tsc", "--strict", "--module", "nodenext", "--types", "node", "life.ts", "wrong.ts"
         )

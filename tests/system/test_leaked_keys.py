@@ -20,6 +20,7 @@ async def test_each_key_is_revoked_and_has_a_successor_with_its_roles(found, mac
     for job, name in (("helper", "proposer"), ("backup", "agent-1")):  # only `init --for` makes these folders
         (cluster.directory / job).mkdir()
         (cluster.keys / f"{name}.pem").rename(cluster.directory / job / f"{job}.pem")
+    (cluster.keys / "agent-2.pem").rename(cluster.keys / "prometheus.pem")
     leaked = {each: Key.load(cluster.directory / each.file) for each in STANDARD_KEYS}
     old_license = (cluster.directory / "license.json").read_text()
     (ada.home / "my-cluster").symlink_to(cluster.directory)

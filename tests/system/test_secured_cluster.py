@@ -44,9 +44,9 @@ steps: [{do: pause, to: leader, after: 1, for: 6}]
 def start_secured(cluster, authority, start, folder):
     """Start nodes that refuse plain HTTP, and a balancer that speaks TLS on both sides. Return the balancer's URL."""
     tls = f'tls_certificate = "{authority.certificate}"\ntls_key = "{authority.key}"\nplain_http = "nobody"'
-    [readers] = read_section_blocks("security.md", "Who can read", "toml")
+    cluster.set_readers("keys")
     for file in cluster.directory.glob("*/swoosh.toml"):
-        replace_file_keeping_owner(file, file.read_text().replace("[http]\n", f"{readers}{tls}\n").encode())
+        replace_file_keeping_owner(file, file.read_text().replace("[http]\n", f"[http]\n{tls}\n").encode())
     cluster.start()
     (both := folder / "balancer.pem").write_text(authority.certificate.read_text() + authority.key.read_text())
     config = shutil.copytree(HAPROXY.parent, folder / "haproxy") / HAPROXY.name

@@ -58,6 +58,11 @@ def rules(top: Path) -> dict[str, object]:
     return json.loads(swoosh("tasks", "-o", "json", cwd=top).stdout)["rules"]
 
 
+def read_as_owner(top, url):
+    token = swoosh("identity", "token", cwd=top).stdout.strip()
+    return urllib.request.urlopen(urllib.request.Request(url, headers={"Authorization": f"Bearer {token}"}))
+
+
 @pytest.mark.extended
 def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callable[..., BackgroundProgram]) -> None:
     def remote(*words: str) -> None:
@@ -66,7 +71,7 @@ def test_a_repository_is_taken_in_once_and_keeps_its_tasks(top: Path, up: Callab
     port = find_free_port()
     remote("add", "origin", "https://ada:token@git.example/chorus/atlas.git")
     first = up("--tasks", "PLAN.md", "--port", port)
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/state?project=atlas&projection=Meta") as reply:
+    with read_as_owner(top, f"http://127.0.0.1:{port}/state?project=atlas&projection=Meta") as reply:
         assert json.load(reply)["projection"]["Meta"]["Repository"] == "https://git.example/chorus/atlas.git"
     assert "(1 can begin now)" in first.read_log()
     assert "Start agents: swoosh agent --agent " in first.read_log() and "swoosh take" in first.read_log()
@@ -179,7 +184,10 @@ def test_its_node_takes_no_unsigned_proposal(top: Path, start: Start) -> None:
     start("up", "--tasks", "PLAN.md", "--port", port, cwd=top, SWOOSH_INSECURE_SIGNERS="1").wait_for_log_pattern(
         "Ctrl-C"
     )
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/state?project=atlas") as reply:
+    with pytest.raises(urllib.error.HTTPError, match="401") as unread:
+        urllib.request.urlopen(f"http://127.0.0.1:{port}/state?project=atlas")
+    unread.value.close()
+    with read_as_owner(top, f"http://127.0.0.1:{port}/state?project=atlas") as reply:
         state_hash = json.load(reply)["hash"]
     inputs = {"task": "parser", "reason": "nobody signed this"}
     proposal = {

@@ -22,6 +22,7 @@ from cluster.cli.common.member_transport import direct_to_node
 from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.options import EXISTING_FILE, CommandFunction, read_user_file
 from cluster.cli.common.output import output_option, print_result
+from cluster.cli.common.own_directories import CommandTokens
 from cluster.cli.common.own_nodes import AutoStartingNodesTransport, OnDemandRepositoryNodes
 from cluster.common.durations import SecondsRange
 from cluster.git.errors import RepositoryError
@@ -34,7 +35,6 @@ from cluster.runtime.paths import exists
 from swoosh.client import Client, Invalid, Key, Policy
 from swoosh.client.client import normalize_endpoint
 from swoosh.client.tokens import (
-    KeyTokens,
     ReadCredential,
     prefer_given_token,
 )
@@ -171,7 +171,8 @@ def _load_token_option(ctx: click.Context, parameter: click.Parameter, path: Pat
 
 def _load_credential(ctx: click.Context, parameter: click.Parameter, path: Path | None) -> ReadCredential:
     """Return the token that the user has given, or else the tokens of the command's key."""
-    return _load_token_option(ctx, parameter, path) or KeyTokens(functools.partial(load_command_key, ctx))
+    tokens = CommandTokens(functools.partial(load_command_key, ctx), lambda: ctx.params.get("endpoints", ()))
+    return _load_token_option(ctx, parameter, path) or tokens
 
 
 _create_token_option = functools.partial(click.option, "--token-file", "token", type=EXISTING_FILE)

@@ -80,17 +80,21 @@ def find_default_key_file(ctx: click.Context) -> Path | None:
         # The option may not be parsed yet.
         given = ctx.params.get("endpoints") or _read_endpoints_variable().replace(",", " ").split()
         found = (
-            dev if given and {*map(_normalize_endpoint, given)} <= {*map(_normalize_endpoint, dev.endpoints)} else found
+            dev
+            if given
+            and {*map(normalize_endpoint_for_comparison, given)}
+            <= {*map(normalize_endpoint_for_comparison, dev.endpoints)}
+            else found
         )
     return Path(found.key) if found.key else None
 
 
 def _have_common_endpoint(some: Iterable[str], others: Iterable[str]) -> bool:
     """Return whether two lists of endpoints have a node in common, and so name the same cluster."""
-    return bool({*map(_normalize_endpoint, some)} & {*map(_normalize_endpoint, others)})
+    return bool({*map(normalize_endpoint_for_comparison, some)} & {*map(normalize_endpoint_for_comparison, others)})
 
 
-def _normalize_endpoint(url: str) -> str:
+def normalize_endpoint_for_comparison(url: str) -> str:
     """Return a canonical form of the endpoint ``url``, for comparisons.
 
     It has a scheme, no trailing slash, and 127.0.0.1 in place of localhost.
@@ -179,7 +183,7 @@ def pin_loopback_endpoints(endpoints: Iterable[str], known: Iterable[str]) -> tu
 
     def is_forwarded(url: str) -> bool:
         is_unpinned = url.startswith("https://") and not pins.extract_pin(url)
-        place = urlsplit(_normalize_endpoint(url))
+        place = urlsplit(normalize_endpoint_for_comparison(url))
         return is_unpinned and place.hostname in ("127.0.0.1", "::1") and "@" not in place.netloc
 
     return tuple(pins.add_pin(url, pin) if pin and is_forwarded(url) else url for url in endpoints)

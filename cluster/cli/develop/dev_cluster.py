@@ -72,7 +72,12 @@ class DevCluster:
         self._clock = clock
         self._say = say
         self._nodes = LocalNodeSupervisor(
-            folder / NODE_LIST_FILE_NAME, clock, say, restarts=DEV_RESTART_POLICY, hidden_variables=TOKEN_VARIABLES
+            folder / NODE_LIST_FILE_NAME,
+            clock,
+            say,
+            restarts=DEV_RESTART_POLICY,
+            hidden_variables=TOKEN_VARIABLES,
+            variables={"SWOOSH_HTTP_READERS": "owner"},
         )
         self.endpoints = self._nodes.endpoints
 

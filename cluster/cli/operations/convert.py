@@ -67,8 +67,8 @@ def convert(
     DIRECTORY is one that `swoosh init` made without --for. The command writes config/swoosh.toml there. It stops if a
     running node's settings differ from that file. In that case, correct the file and run the command again.
 
-    The command then registers keys for the helper and the backups. If you issued the license yourself, it replaces the
-    license with one that never expires. No node changes until you run DIRECTORY/apply.
+    The command then registers keys for the helper, the backups and Prometheus. If you issued the license yourself, it
+    replaces the license with one that never expires. No node changes until you run DIRECTORY/apply.
     """
     with exit_on_directory_error():
         directory = open_directory(path)

@@ -21,6 +21,7 @@ from cluster.cli.common.errors import exit_on_storage_error, run_async_command
 from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.options import EXISTING_FILE, EXISTING_FOLDER
 from cluster.cli.common.output import output_option, print_result
+from cluster.cli.common.own_directories import remember_directory
 from cluster.cli.common.window_option import DEFAULT_WINDOWS, parse_window_settings
 from cluster.cli.operations.directory_options import (
     add_platform_options,
@@ -198,6 +199,7 @@ def _create_for_platform(path: Path, plan: PlatformPlan, output: str) -> None:
 def _create_with_stores(directory: Path, plan: Plan, source: StateLoader | None, output: str) -> None:
     with exit_on_storage_error():
         cluster = create(directory, plan, SystemClock(), SystemEntropy(), source)
+    remember_directory(directory, cluster["cluster_id"])
     _print_nodes(output, cluster)
     if "origin" in cluster:
         print_message(f"Restored the state of {cluster['origin']['cluster_id']}: {cluster['origin']['known']}.")

@@ -12,6 +12,7 @@ from cluster.cli.common.command_check import check_arguments
 from cluster.cli.common.expected_cluster import ExpectedCluster
 from cluster.cli.common.messages import print_message
 from cluster.cli.common.options import EXISTING_FOLDER
+from cluster.cli.operations.closing_reads import announce_closing, finish_closing
 from cluster.cli.operations.directory_options import exit_on_directory_error
 from cluster.config import Misconfigured
 from cluster.directory import releases
@@ -72,6 +73,7 @@ def prepare(
         if finished:
             _forget_earlier_endpoints(directory)
             releases.end_downgrade(directory)
+            finish_closing(directory)
             if advice := _survey_nodes(directory).describe_needed_activation():
                 print_message(f"WARNING: {advice}")
             return
@@ -87,6 +89,7 @@ def prepare(
             return
         if exists(directory.settings_path):  # otherwise the next step says what is missing
             _refuse_what_would_fail_later(directory)
+        announce_closing(directory)
         cluster, warnings = prepare_directory(directory, SystemClock())
         if allow_downgrade:
             releases.allow_downgrade(directory, _ask_nodes(directory))

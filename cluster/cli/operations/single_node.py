@@ -113,7 +113,11 @@ def _create_single_node(asked: SingleNodeOptions, clock: Clock, entropy: Entropy
     if exists(making):  # left by an interrupted first start, and never used
         shutil.rmtree(making)
     plan = _SingleNodePlan(
-        1, base_port=asked.listen[1] - 1, settings=parse_window_settings(DEFAULT_WINDOWS), insecure=asked.insecure
+        1,
+        base_port=asked.listen[1] - 1,
+        settings=parse_window_settings(DEFAULT_WINDOWS),
+        insecure=asked.insecure,
+        readers="",
     )
     create(making, plan, clock, entropy)
     making.rename(asked.data / CLUSTER_FOLDER_NAME)

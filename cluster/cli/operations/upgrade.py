@@ -12,6 +12,7 @@ from cluster.cli.common.connection import CommandConnection, add_connection_opti
 from cluster.cli.common.errors import run_async_command
 from cluster.cli.common.formatting import shorten_hash
 from cluster.cli.common.messages import exit_with_error, print_message
+from cluster.cli.operations.closing_reads import WHO_NEEDS_A_TOKEN
 from cluster.cli.operations.health_survey import (
     ClusterHealth,
     ClusterHealthSurvey,
@@ -77,6 +78,11 @@ def activate(connection: CommandConnection, wait: bool) -> ProposalToSign:
     obstacles = list(_find_upgrade_obstacles(found, chart))
     if obstacles:
         exit_with_error("; ".join(obstacles))
+    older = [report for report in found.reports.values() if report["chart_hash"] != chart.hash]
+    if any(report.get("readers", {}).get("state") == "anybody" for report in older):
+        print_message(
+            f'From now on, reads need a key or a token, unless http.readers is set to "anybody". {WHO_NEEDS_A_TOKEN}'
+        )
     inputs = {"chart_hash": chart.hash, "version": chart.version, "supported_by": _list_nodes_with_chart(found, chart)}
     return ProposalToSign("CHART_ACTIVATED", inputs)
 

@@ -9,8 +9,9 @@ from cluster.directory.platforms.platform import ClusterDescription, find_deploy
 from cluster.directory.platforms.yaml_files import read_settings, render_yaml
 from cluster.runtime.paths import exists
 
+KEY_FILE = "keys/prometheus.pem"
 TOKEN_FILE = "keys/prometheus.token"
-"""If the directory has this file, Prometheus sends its token, and so gets the metrics that name projects too."""
+"""With this token, Prometheus gets the metrics that name projects too. `swoosh prepare` makes it from the key."""
 
 
 def render_prometheus_files(

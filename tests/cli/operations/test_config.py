@@ -423,8 +423,8 @@ formation_seconds = 60
 
 
 def test_reads_can_be_limited_to_keys_without_a_file_of_tokens(file: Path) -> None:
-    assert config.load_config(file, {}).read_tokens == ()
-    assert config.load_config(file, {"SWOOSH_HTTP_READERS": "keys"}).read_tokens == config.node.UNMATCHABLE_READ_TOKENS
+    assert config.load_config(file, {}).read_tokens == config.node.UNMATCHABLE_READ_TOKENS
+    assert config.load_config(file, {"SWOOSH_HTTP_READERS": "anybody"}).read_tokens == ()
     with pytest.raises(Misconfigured, match=r"SWOOSH_HTTP_READERS: http\.readers: .*'key'"):
         config.load_config(file, {"SWOOSH_HTTP_READERS": "key"})
 

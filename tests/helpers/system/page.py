@@ -15,8 +15,10 @@ from chaos.scratch_user import TEST_TOOLS
 from cluster.agents.agent_keys import register_agent
 from cluster.agents.page.address import build_page_url, load_or_create_token, read_stored_port
 from cluster.chaos.programs import SWOOSH_COMMAND
+from cluster.directory.summary import ClusterSummary
 from cluster.local_cluster.home import RepositoryHome
 from swoosh.client import Accepted, Board
+from swoosh.read_tokens import create_read_token
 from tests.helpers.common.gits import Repository
 from tests.helpers.standins import scripted_claude
 
@@ -78,6 +80,11 @@ class Up:
     def node_url(self):
         """The address of the read-only page."""
         return f"{self.home.read_membership().endpoints[0]}/"
+
+    def build_node_link(self, route):
+        """The address of a route on the read-only page, with a token of the person's key."""
+        cluster_id = ClusterSummary.read(self.home.nodes_folder).cluster_id
+        return f"{self.node_url}#token={create_read_token(self.home.load_signing_key(), cluster_id)}&to={route}"
 
     @property
     def token(self):

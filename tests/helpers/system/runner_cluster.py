@@ -22,11 +22,9 @@ class RunnerCluster:
         authority = Authority(folder / "tls")
         authority.issue()
         tls = f'tls_certificate = "{authority.certificate}"\ntls_key = "{authority.key}"\nplain_http = "nobody"'
-        [readers], [file] = (
-            read_section_blocks("security.md", "Who can read", "toml"),
-            self.cluster.directory.glob("*/swoosh.toml"),
-        )
-        replace_file_keeping_owner(file, file.read_text().replace("[http]\n", f"{readers}{tls}\n").encode())
+        self.cluster.set_readers("keys")
+        [file] = self.cluster.directory.glob("*/swoosh.toml")
+        replace_file_keeping_owner(file, file.read_text().replace("[http]\n", f"[http]\n{tls}\n").encode())
         self.cluster.start()
         self.gitea = shared_gitea()
         self.admin = machine("admin")

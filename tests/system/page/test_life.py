@@ -22,7 +22,7 @@ async def test_the_page_shows_members_cycles_and_what_the_project_waits_for(own_
     await expect(life.get_by_role("heading", level=2)).to_have_text("Cycle 3: PLAN")
     merge = (await up.task("parser")).merged
 
-    for address in (page.url, f"{up.node_url}#/{up.project}"):
+    for address in (page.url, up.build_node_link(f"/{up.project}")):
         await page.goto(address)
         await expect(life.get_by_label("Phases of the cycle").locator("[aria-current]")).to_have_text("PLAN")
         await expect(life).to_contain_text("Windows are always open")

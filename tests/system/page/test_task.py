@@ -357,7 +357,7 @@ async def test_a_verdict_names_the_commit_on_the_screen(up, page, watch):
 
 async def test_a_node_shows_the_task_and_says_where_to_act(up, page):
     await up.submit("seen", note="All tests pass.")
-    await page.goto(f"{up.node_url}#/{up.project}/tasks/seen")
+    await page.goto(up.build_node_link(f"/{up.project}/tasks/seen"))
     await expect(page.get_by_text("All tests pass.")).to_be_visible()
     await expect(page.get_by_text("This page is read-only")).to_contain_text("swoosh open")
     await page.keyboard.press("2")
