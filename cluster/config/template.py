@@ -40,9 +40,9 @@ empty_disk = "wait"
 listen = "{http}"
 readers = "keys"
 trusted_proxies = {proxies}
-# For TLS, copy your certificate here, seal its key, and enable these lines:
-# tls_certificate = "tls.crt"
-# tls_key = "tls.key.age"
+# SWOOSH's own clients pin this key. For browsers and webhooks, see docs/security.md#tls-for-callers.
+tls_certificate = "{certificate}"
+tls_key = "{key}"
 # plain_http = "nobody"
 
 [peer]
@@ -56,6 +56,8 @@ listen = "{peer}"
 roles = "{roles}"
 """
 ROLE_FILE_NAME = "roles.yaml"
+TLS_CERTIFICATE_FILE_NAME = "tls.crt"
+TLS_SEALED_KEY_FILE_NAME = "tls.key.age"
 _INSECURE_WHOOSH_KEYS = """\
 # Made with --insecure-signers: callers without a token have these roles. Never use this in production.
 anonymous = ["agent", "developer", "service"]
@@ -112,6 +114,8 @@ def render_shared_config_file(
         peer=format_address(peer),
         members=_render_members(members),
         roles=ROLE_FILE_NAME,
+        certificate=TLS_CERTIFICATE_FILE_NAME,
+        key=TLS_SEALED_KEY_FILE_NAME,
     )
     return f"{text}legacy_url = {json.dumps(replaces)}\n" if replaces else text
 

@@ -29,7 +29,7 @@ from cluster.directory.platforms.platform import GENERATED_FOLDER, NodeLocation,
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists, is_file
 from cluster.security import certificates
-from cluster.security.secret_files import AGE_FILE_SUFFIX
+from cluster.security.secret_files import AGE_FILE_SUFFIX, SecretError
 from cluster.security.tls import PeerName
 from swoosh.errors import Malformed
 
@@ -122,13 +122,21 @@ def _check_is_complete(directory: PlatformDirectory) -> None:
 
 def _find_plain_secrets(directory: PlatformDirectory) -> Iterator[str]:
     for path in filter(is_file, sorted(directory.config_folder.iterdir())):
-        if exists(path.with_name(path.name + AGE_FILE_SUFFIX)):
-            yield f"{path} is a secret that is not encrypted. Delete it, and name {path.name}.age in swoosh.toml"
-        elif _PRIVATE_KEY_PATTERN.search(path.read_bytes()):
+        sealed = path.with_name(path.name + AGE_FILE_SUFFIX)
+        if exists(sealed) and _is_sealed_copy(directory, sealed, path):
+            yield f"{path} is a secret that is not encrypted. Delete it, and name {sealed.name} in swoosh.toml"
+        elif exists(sealed) or _PRIVATE_KEY_PATTERN.search(path.read_bytes()):
             yield (
-                f"{path} has a private key that is not encrypted. Run `swoosh keys seal {quote(str(path))}`, delete "
-                f"it, and name {path.name}.age in swoosh.toml"
+                f"{path} has a secret that is not encrypted. Run `swoosh keys seal {quote(str(path))}`, delete "
+                f"it, and name {sealed.name} in swoosh.toml"
             )
+
+
+def _is_sealed_copy(directory: PlatformDirectory, sealed: Path, plain: Path) -> bool:
+    try:
+        return directory.get_decryptor(directory.names[0]).decrypt_file(sealed) == plain.read_bytes()
+    except SecretError:
+        return False
 
 
 def _find_layout_problems(directory: PlatformDirectory, strings: Mapping[str, str]) -> Iterator[str]:

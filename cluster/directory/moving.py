@@ -5,8 +5,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from cluster.config import Address
-from cluster.config.editing import set_toml_keys
-from cluster.directory.files import RECIPIENTS_FILE_NAME, empty_on_error, write_files
+from cluster.directory.caller_tls import install_caller_certificate
+from cluster.directory.files import RECIPIENTS_FILE_NAME, empty_on_error
 from cluster.directory.per_node_creation import Plan, create
 from cluster.directory.per_node_directory import PerNodeDirectory
 from cluster.directory.platform_creation import PlatformPlan, create_for_platform
@@ -22,8 +22,6 @@ from cluster.security.certificates import CertificateAndKey
 
 CertificateIssuer = Callable[[Sequence[str]], CertificateAndKey]
 """Returns a certificate for some hosts, with the key that the project's machines have pinned."""
-_CERTIFICATE = "tls.crt"
-_SEALED_KEY = "tls.key.age"
 
 
 def move_to_platform(
@@ -36,12 +34,8 @@ def move_to_platform(
             stage_restore(directory, earlier, clock, entropy)
         shutil.rmtree(path / PREVIOUS_FOLDER)  # that cluster has never run
         if issue:
-            addresses = [
-                directory.platform.find_endpoint(path, directory.nodes),
-                *(node.http for node in directory.nodes),
-            ]
-            tls = issue([host for host, _ in addresses])
-            _install_certificate(directory.config_path, tls, directory.list_recipients(directory.names))
+            tls = issue(directory.list_caller_hosts())
+            install_caller_certificate(directory.config_path, tls, directory.list_recipients(directory.names))
         prepare_directory(directory, clock)
     return directory
 
@@ -61,11 +55,5 @@ def move_to_node_folders(
         tls = issue([host for host, _ in at])
         for node in directory.names:
             recipients = secret_files.read_recipients_file(path / node / RECIPIENTS_FILE_NAME)
-            _install_certificate(directory.get_config_path(node), tls, recipients)
+            install_caller_certificate(directory.get_config_path(node), tls, recipients)
     return directory
-
-
-def _install_certificate(config: Path, tls: CertificateAndKey, recipients: Sequence[str]) -> None:
-    text = set_toml_keys(config.read_text(), "http", {"tls_key": _SEALED_KEY, "tls_certificate": _CERTIFICATE})
-    sealed = secret_files.encrypt_for_recipients(tls.key, recipients)
-    write_files(config.parent, {_CERTIFICATE: tls.certificate, _SEALED_KEY: sealed, config.name: text.encode()})

@@ -9,6 +9,7 @@ from cluster.config import Misconfigured, packaged_chart
 from cluster.config.template import ROLE_FILE_NAME, render_shared_config_file
 from cluster.directory.addresses import build_node_row, derive_listen_address
 from cluster.directory.authority import build_authority_files, build_node_credentials, create_authority
+from cluster.directory.caller_tls import build_caller_tls_files, create_caller_certificate
 from cluster.directory.checks import check_nodes
 from cluster.directory.files import (
     BACKUP_FOLDER,
@@ -123,6 +124,9 @@ def create_for_platform(path: Path, plan: PlatformPlan, clock: Clock, entropy: E
     with fill_new_directory(path):
         write_files(path, files)
         write_new_file(directory.settings_path, platform.render_settings(deployment).encode())
+        tls = create_caller_certificate(directory.list_caller_hosts(), clock)
+        tls_files = build_caller_tls_files(tls, directory.list_recipients(directory.names))
+        write_files(path, place_in_folder(CONFIG_FOLDER, tls_files))
         directory.commit(summary, build_genesis_files(directory, genesis, node_keys, keys[PROVIDER_KEY], clock))
         prepare_directory(directory, clock)
     return directory

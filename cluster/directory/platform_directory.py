@@ -130,6 +130,11 @@ class PlatformDirectory(ClusterDirectory):
         key = certificate.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
         return pins.add_pin(url, pins.compute_key_pin(key))
 
+    def list_caller_hosts(self) -> list[str]:
+        """List the hosts at which callers reach the cluster and its nodes."""
+        addresses = [self.platform.find_endpoint(self.path, self.nodes), *(node.http for node in self.nodes)]
+        return [host for host, _ in addresses]
+
     def read_caller_certificate(self) -> x509.Certificate | None:
         """Read the certificate that the nodes show to callers, if they have one."""
         name = self.read_settings(self.names[0]).http.tls_certificate

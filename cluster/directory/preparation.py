@@ -27,6 +27,7 @@ from cluster.directory.summary import Conversion
 from cluster.runtime.clock import Clock
 from cluster.runtime.paths import exists, is_dir, is_file
 from cluster.runtime.version import VERSION
+from cluster.security.certificates import is_only_for_pinning
 from swoosh import canonical
 from swoosh.client import Key, pins
 from swoosh.hashing import compute_raw_sha256
@@ -75,6 +76,7 @@ def prepare_directory(directory: PlatformDirectory, clock: Clock) -> Preparation
         settings=checked.config.file,
         tls_names=list_host_names(certificate) if certificate else (),
         tls_pin=pins.extract_pin(endpoint),
+        is_tls_only_for_pinning=certificate is not None and is_only_for_pinning(certificate),
         is_restored=directory.summary.origin is not None and not directory.is_converted,
     )
     _update_folder(path / GENERATED_FOLDER, directory.platform.render_files(cluster))
@@ -97,7 +99,7 @@ def _write_prometheus_token(directory: PlatformDirectory) -> None:
 
 def _warn_of_uncovered_hosts(directory: PlatformDirectory, cluster: ClusterDescription) -> Iterator[str]:
     """Warn of the hosts that the certificate for callers lacks. Commands still work there, since they pin its key."""
-    if not cluster.has_tls:
+    if not cluster.has_tls or cluster.is_tls_only_for_pinning:
         return
     address, _ = directory.platform.find_endpoint(directory.path, directory.nodes)
     covered = {name.lower() for name in cluster.tls_names}

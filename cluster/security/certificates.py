@@ -34,7 +34,9 @@ from swoosh.hashing import compute_hex_digest
 
 AUTHORITY, NODE = "ca.crt", "node.crt"
 """The file names of the authority's certificate and of a node's."""
-SELF_SIGNED_LIFETIME = timedelta(days=3650)
+SELF_SIGNED_LIFETIME = timedelta(days=36_500)
+"""Clients that pin a key ignore dates, but HAProxy and Prometheus check them."""
+_SELF_SIGNED_NAME = "SWOOSH"
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +147,7 @@ def create_self_signed_certificate(pem: bytes, what: str, hosts: Iterable[str], 
     Raise ValueError unless the key is an EC key, as from `generate_private_key_pem`.
     """
     key = parse_private_key(pem, what)
-    name = _build_common_name("SWOOSH")
+    name = _build_common_name(_SELF_SIGNED_NAME)
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         raise ValueError(f"{what} is not an EC key")
     names = x509.SubjectAlternativeName(
@@ -155,6 +157,11 @@ def create_self_signed_certificate(pem: bytes, what: str, hosts: Iterable[str], 
         name, name, key.public_key(), now - timedelta(days=1), now + SELF_SIGNED_LIFETIME
     )
     return _sign_certificate(builder.add_extension(names, critical=False), key, key).certificate
+
+
+def is_only_for_pinning(certificate: x509.Certificate) -> bool:
+    """Return whether `create_self_signed_certificate` has made ``certificate``, so that no authority vouches for it."""
+    return certificate.subject == certificate.issuer == _build_common_name(_SELF_SIGNED_NAME)
 
 
 def _build_subject_alt_name(host: str) -> x509.GeneralName:

@@ -47,6 +47,7 @@ from swoosh.client.standalone import (
     StandaloneTracker,
     send_standalone_probe,
 )
+from swoosh.client.tls import split_pinned_url
 from swoosh.client.transport import (
     ClientClock,
     ClientEntropy,
@@ -436,9 +437,11 @@ async def fetch_current_window(
     """
     credentials = {name: text for name, text in headers.items() if name.lower() == "authorization"}
     limits = aiohttp.ClientTimeout(total=WINDOW_REQUEST_TIMEOUT_SECONDS)
-    url = f"{base.rstrip('/')}/windows?consistency=local"
+    url, ssl = split_pinned_url(f"{base.rstrip('/')}/windows?consistency=local")
     try:
-        async with session.get(url, headers=credentials, timeout=limits, middlewares=(), proxy=proxy) as answer:
+        async with session.get(
+            url, headers=credentials, timeout=limits, middlewares=(), proxy=proxy, ssl=ssl
+        ) as answer:
             return parse_window_id(answer.status, await answer.read())
     except aiohttp.ClientError, TimeoutError, OSError:
         return ""

@@ -8,6 +8,7 @@ from http import HTTPStatus
 
 import aiohttp
 
+from swoosh.client.tls import split_pinned_url
 from swoosh.client.transport import ClientClock
 
 STANDALONE_PROBE_PATH = "/health/standalone"
@@ -50,9 +51,11 @@ class StandaloneTracker:
 async def send_standalone_probe(session: aiohttp.ClientSession, base: str, proxy: str | None) -> int | None:
     """Return the status with which the node at ``base`` responds to the probe, or None if it does not respond."""
     limits = aiohttp.ClientTimeout(total=PROBE_TIMEOUT_SECONDS)
-    url = base.rstrip("/") + STANDALONE_PROBE_PATH
+    url, ssl = split_pinned_url(base.rstrip("/") + STANDALONE_PROBE_PATH)
     try:
-        async with session.get(url, timeout=limits, middlewares=(), proxy=proxy, raise_for_status=False) as answer:
+        async with session.get(
+            url, timeout=limits, middlewares=(), proxy=proxy, ssl=ssl, raise_for_status=False
+        ) as answer:
             await answer.read()
             return answer.status
     except aiohttp.ClientError, TimeoutError, OSError:

@@ -43,6 +43,12 @@ def _build_default_context(_variable: str | None) -> ssl.SSLContext:
     return build_client_context()
 
 
+def split_pinned_url(url: str) -> tuple[str, ssl.SSLContext | bool]:
+    """Return ``url`` without its pin, and aiohttp's argument ``ssl`` for it. True leaves the choice to the session."""
+    pin = pins.extract_pin(url)
+    return pins.strip_pin(url), True if pin is None else build_pinned_context(pin)
+
+
 @cache
 def build_pinned_context(pin: str) -> ssl.SSLContext:
     """Build a context whose handshakes raise ``PinMismatchError`` unless the server has the pinned key."""

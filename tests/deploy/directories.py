@@ -36,6 +36,5 @@ def add_tls(directory, plain_http="nobody"):
     (directory / "config/tls.crt").write_bytes(b"".join(each.bytes() for each in certificate.cert_chain_pems))
     certificate.private_key_pem.write_to_path(directory.parent / "tls.key")
     succeed("keys", "seal", directory.parent / "tls.key", "--into", directory)
-    keys = f'tls_certificate = "tls.crt"\ntls_key = "tls.key.age"\nplain_http = "{plain_http}"\n'
-    edit(directory / "config/swoosh.toml", "\n[http]\n", f"\n[http]\n{keys}")
+    edit(directory / "config/swoosh.toml", "\n[http]\n", f'\n[http]\nplain_http = "{plain_http}"\n')
     return certificate

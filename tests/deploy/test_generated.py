@@ -95,13 +95,14 @@ def test_the_compose_file_keeps_the_contract_of_the_guide(tmp_path):
     nodes = [services[f"swoosh-{number}"] for number in (1, 2, 3)]
     for service in (services["swoosh"], *nodes):
         check = service["healthcheck"]["test"]
-        assert (check[:2], check[-1]) == (["CMD", "curl"], "http://127.0.0.1:8080/health/live")
+        assert (check[:2], check[-1]) == (["CMD", "curl"], "https://127.0.0.1:8080/health/live")
         assert "--noproxy *" in " ".join(check)
     for node in nodes:
         assert "/app/data" in [volume["target"] for volume in node["volumes"]]
         assert node["environment"]["SWOOSH_LISTEN_ADDR"] == ":8080"
     helper = services["helper"]
-    assert helper["environment"]["SWOOSH_ENDPOINTS"] == "http://swoosh:8080", "CHORUS calls the same address"
+    endpoint = helper["environment"]["SWOOSH_ENDPOINTS"]
+    assert re.fullmatch(r"https://sha256-\S+@swoosh:8080", endpoint), "CHORUS calls the same host and port"
     assert helper["environment"]["HOME"] == helper["volumes"][0]["target"]
     assert "ports" not in helper
 

@@ -117,9 +117,12 @@ def test_each_pod_gets_what_it_needs_and_no_other_key(directory, tmp_path):
     secrets = read_secrets(directory)
     node, helper, backup = get_pods(objects)
     private = {path: path.read_bytes() for pattern in ("*.key", "*.pem", "*.age") for path in directory.rglob(pattern)}
+    del private[directory / "generated/prometheus/callers.pem"]  # a certificate
+    sealed_tls_key = private.pop(directory / "config/tls.key.age")
     for pod, folder in ((helper, "helper"), (backup, "backup"), (node, "node-2")):
         files = mount_secrets(pod, "swoosh-2", secrets)
         assert {path.parent.name for path, data in private.items() if data in files.values()} == {folder}
+        assert (sealed_tls_key in files.values()) == (pod is node)
         assert pod["automountServiceAccountToken"] is False
     assert not {"Secret", "ConfigMap"} & {kind for kind, _ in objects}
     helm_input = b"".join(path.read_bytes() for path in (directory / "generated").rglob("*") if path.is_file())
@@ -154,10 +157,6 @@ def test_probes_helper_and_backups_follow_tls(directory, tmp_path):
     request += " -addext subjectAltName=DNS:a"
     subprocess.run(request.split(), cwd=tmp_path, check=True, capture_output=True)
     swoosh("keys", "seal", tmp_path / "tls.key", "--into", directory)
-    file = directory / "config/swoosh.toml"
-    file.write_text(
-        file.read_text().replace("[http]\n", '[http]\ntls_certificate = "tls.crt"\ntls_key = "tls.key.age"\n')
-    )
     node, *callers = (pod["containers"][0] for pod in get_pods(render(directory)))
     assert {node[f"{kind}Probe"]["httpGet"]["scheme"] for kind in ("startup", "liveness", "readiness")} == {"HTTPS"}
     assert all(each["env"][0]["value"].startswith("https://sha256-") for each in callers)

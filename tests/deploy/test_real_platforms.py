@@ -27,7 +27,7 @@ openssl req -quiet -x509 -newkey rsa:2048 -nodes -subj /CN=s -keyout tls.key -ou
     -addext subjectAltName=DNS:swoosh.example -addext basicConstraints=CA:FALSE
 cat tls.crt ca.crt > c/config/tls.crt
 swoosh keys seal tls.key --into c
-sed -i '/^\[http\]/a tls_certificate = "tls.crt"\ntls_key = "tls.key.age"\nplain_http = "nobody"' c/config/swoosh.toml
+sed -i '/^\[http\]/a plain_http = "nobody"' c/config/swoosh.toml
 """
 
 

@@ -22,7 +22,7 @@ from cluster.network.license_gate import LICENSE_NO_END_MS
 from cluster.runtime.clock import SystemClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.security.secret_files import SecretError, SecretFileDecryptor
-from swoosh.client import Key
+from swoosh.client import Key, pins
 from swoosh.read_tokens import parse_key_token
 from tests.helpers.common.caller_tls import Authority, pin_of
 from tests.helpers.node.terminal import run_command, swoosh
@@ -73,7 +73,8 @@ def test_a_new_cluster_is_closed_has_only_the_keys_that_it_needs_and_does_not_en
     assert read_license(directory.license_path).expires_at == LICENSE_NO_END_MS
     with pytest.raises(SecretError):
         directory.get_decryptor("node-1").decrypt_file(node.key_path)
-    assert not any(path.stat().st_mode & 0o077 for name in ("*.key", "*.pem") for path in directory.path.rglob(name))
+    paths = (path for name in ("*.key", "*.pem", "*.token") for path in directory.path.rglob(name))
+    assert [path.name for path in paths if path.stat().st_mode & 0o077] == ["callers.pem"], "only a certificate"
 
 
 @pytest.mark.slow
@@ -150,6 +151,16 @@ def test_a_wrong_configuration_gets_no_revision(directory, table, key, value, sa
     assert len(json.loads((directory.path / "revisions.json").read_text())) == 1
 
 
+def test_the_own_clients_of_a_new_cluster_pin_its_key_wherever_it_runs(directory):
+    served = directory.load_node_config("node-3").load_caller_certificate(SystemClock())
+    assert served.expires_at > SystemClock().wall_us() // 1_000_000 + 99 * 365 * 86_400
+    assert directory.read_settings("node-1").http.plain_http == "anybody"
+    directory.settings_path.write_text("endpoint: elsewhere.example:8080")
+    cluster, warnings = prepare_directory(directory, SystemClock())
+    assert directory.endpoint == f"https://{cluster.tls_pin}@elsewhere.example:8080"
+    assert not [each for each in warnings if "certificate" in each]
+
+
 def test_a_new_directory_is_not_converted(directory):
     assert "is for kubernetes already" in run_command("convert", directory.path, "--for", "kubernetes", code=1)
 
@@ -191,6 +202,7 @@ def test_a_running_cluster_keeps_its_addresses_until_an_apply_has_finished(direc
         directory.settings_path.write_text(f"endpoint: {url.removeprefix('http://')}")
         prepare(directory)
         (directory.path / "bootstrap.json").touch()
+    urls = [pins.add_pin(url, pins.extract_pin(directory.endpoint)) for url in urls]
     assert list(directory.summary.addresses) == urls[::-1]
     run_command("prepare", directory.path, "--finished")
     assert open_platform_directory(directory.path).summary.addresses == (urls[-1],)

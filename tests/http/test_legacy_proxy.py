@@ -18,8 +18,13 @@ from cluster.http.legacy_proxy import SHIM_HEALTH_PATH, ShimProxy
 from cluster.runtime.clock import SystemClock
 from swoosh import limits
 from swoosh.client.retry import Policy
+from swoosh.client.shim import fetch_current_window
+from swoosh.client.standalone import send_standalone_probe
 from swoosh.client.transport import RequestNotSent
+from tests.helpers.common.caller_tls import Authority, certificate_of, pin_of
 from tests.helpers.common.web import served
+from tests.helpers.node.terminal import port_of
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 CLAIM = "/api/v1/councils/atlas/claims"
 PROPOSAL = {"current_state_hash": "genesis", "transition": "T", "inputs_hash": "a" * 64, "signer": "s"}
@@ -338,3 +343,12 @@ async def test_endless_streams_are_refused_with_a_reason(
     async with caller.get(path, headers=headers) as reply:
         assert (reply.status, (await reply.json())["code"]) == (501, "NOT_IMPLEMENTED")
     assert node.asked == []
+
+
+async def test_the_shims_own_requests_reach_a_node_with_a_pinned_key(tmp_path):
+    (authority := Authority(tmp_path)).issue()
+    async with port_of(UnreplicatedNode(), certificate=certificate_of(authority)) as listener:
+        base = f"https://{pin_of(authority)}@127.0.0.1:{listener.port}"
+        async with aiohttp.ClientSession() as session:
+            assert await send_standalone_probe(session, base, None) == 200
+            assert await fetch_current_window(session, base, {})

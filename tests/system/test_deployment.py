@@ -20,7 +20,8 @@ from cluster.network.license_gate import LICENSE_NO_END_MS
 from cluster.security import certificates
 from tests.helpers.node.terminal import run_command, swoosh
 
-pytestmark = pytest.mark.timeout(600)
+# A node that is not ready closes its connections, and a command may end before TLS has finished doing so.
+pytestmark = [pytest.mark.timeout(600), pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")]
 THREE = ["node-1", "node-2", "node-3"]
 WITHOUT_PLATFORMS = "bd511b5f"
 
@@ -56,12 +57,12 @@ def check_cluster(platform, *projects):
     assert all(name in listed for name in projects)
 
 
-def switch_to_tls(platform):
+def require_tls_with_another_key(platform):
     (key := platform.path.parent / "tls.key").write_bytes(certificates.generate_private_key_pem())
     certificate = certificates.create_self_signed_certificate(key.read_bytes(), "key", [LOOPBACK], datetime.now(UTC))
     (platform.path / "config" / "tls.crt").write_bytes(certificate)
     run_command("keys", "seal", key, "--into", platform.path)
-    platform.edit("http", tls_certificate="tls.crt", tls_key="tls.key.age", plain_http="nobody")
+    platform.edit("http", plain_http="nobody")
 
 
 def begin_growing(platform, *names):
@@ -71,8 +72,6 @@ def begin_growing(platform, *names):
     return change
 
 
-# A node that is not ready closes its connections, and a command may end before TLS has finished doing so.
-@pytest.mark.filterwarnings("ignore:unclosed:ResourceWarning")
 def test_the_six_tasks_and_their_bad_input(platform, tmp_path):
     path = platform.path
     helper = platform.path / "helper" / "helper.pem"
@@ -89,7 +88,7 @@ def test_the_six_tasks_and_their_bad_input(platform, tmp_path):
     platform.edit("http", plain_htp="nobody")
     assert "unknown key http.plain_htp" in run_command("prepare", path, code=1)
     platform.edit("http", plain_htp=None)
-    switch_to_tls(platform)
+    require_tls_with_another_key(platform)
     assert (platform.apply(), platform.apply()) == (THREE, [])
     check_cluster(platform, "first")
     run_on(platform, "projects", "--endpoint", f"https://localhost:{platform.ports['node-2']}")

@@ -214,6 +214,8 @@ def _describe_secrets(cluster: ClusterDescription) -> dict[str, _Secret]:
 def _build_chart_input(cluster: ClusterDescription, secret_by_purpose: Mapping[str, _Secret]) -> dict[str, Any]:
     variables = build_node_variables("", secrets="/keys", data="/app/data")
     del variables["SWOOSH_NODE"]  # all pods have the same variables, so each reads its name from a file
+    # A cluster's Prometheus does not know SWOOSH's own certificate. It sends no token, and gets no project's data.
+    is_scraped_plainly = cluster.is_tls_only_for_pinning and cluster.settings.http.plain_http == "anybody"
     return {
         "id": cluster.cluster_id,
         "replicas": len(cluster.nodes),
@@ -223,6 +225,7 @@ def _build_chart_input(cluster: ClusterDescription, secret_by_purpose: Mapping[s
         "nodeFiles": sorted({"name", *(name for node in cluster.nodes for name in node.secrets.digests)}),
         "secrets": {purpose: secret.name for purpose, secret in secret_by_purpose.items()},
         "tls": cluster.has_tls,
+        "scrapeWithTls": cluster.has_tls and not is_scraped_plainly,
         "tlsNames": list(cluster.tls_names),
         "serviceUrl": f"{f'https://{cluster.tls_pin}@' if cluster.has_tls else 'http://'}swoosh:{HTTP_PORT}",
     }

@@ -132,6 +132,8 @@ class ClusterDescription:
     """Lists the DNS names and IP addresses in the certificate for callers."""
     tls_pin: str | None
     """Is the pin of that certificate's key, for an address such as ``https://PIN@swoosh:8080``."""
+    is_tls_only_for_pinning: bool
+    """Says that SWOOSH has made that certificate, so that programs which know no pins do not trust it."""
     is_restored: bool
     """Says that `swoosh restore` has given this directory its cluster id, so the earlier volumes must not be used."""
 

@@ -9,6 +9,10 @@ app.kubernetes.io/part-of: swoosh
 {{ .Values.image.repository }}:{{ .Values.image.tag }}
 {{- end }}
 
+{{- define "swoosh.scrapeScheme" -}}
+{{ ternary "https" "http" .Values.cluster.scrapeWithTls }}
+{{- end }}
+
 {{- define "swoosh.scheme" -}}
 {{ ternary "https" "http" .Values.cluster.tls }}
 {{- end }}

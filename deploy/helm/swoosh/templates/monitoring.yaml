@@ -11,8 +11,8 @@ spec:
   podMetricsEndpoints:
     - port: http
       interval: 5s
-      scheme: {{ include "swoosh.scheme" . }}
-      {{- if .Values.cluster.tls }}
+      scheme: {{ include "swoosh.scrapeScheme" . }}
+      {{- if .Values.cluster.scrapeWithTls }}
       tlsConfig: {{ mergeOverwrite (dict "serverName" (first .Values.cluster.tlsNames | default "")) .Values.monitoring.tlsConfig | toJson }}
       {{- end }}
       relabelings: [{sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}]

@@ -42,7 +42,7 @@ spec:
   template:
     metadata:
       labels: {{ merge (include "swoosh.labels" "swoosh" | fromYaml) .Values.podLabels | toJson }}
-      {{- $scraping := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8080" "prometheus.io/scheme" $scheme }}
+      {{- $scraping := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8080" "prometheus.io/scheme" (include "swoosh.scrapeScheme" .) }}
       annotations: {{ mergeOverwrite $scraping .Values.podAnnotations | toJson }}
     spec:
       {{- include "swoosh.pod" . | nindent 6 }}
