@@ -180,7 +180,7 @@ async def test_a_full_disk_loses_nothing(user):
 
 
 async def test_a_workspace_that_is_being_deleted_is_not_saved(user, monkeypatch):
-    async def delete_half(folder, _scratch):
+    async def delete_half(folder, *_others):
         (folder / "readme").unlink(missing_ok=True)
 
     workspace = await user.open()
