@@ -52,7 +52,7 @@ async def test_a_plan_that_was_locked_before_the_upgrade_is_finished_after_it(tm
             await step(cluster, reviewer, "EXECUTION_APPROVAL_RECORDED", verdict, window="second")
         await step(cluster, "proposer", "EXECUTION_APPROVED", window="second")
         await step(cluster, "proposer", "EXECUTION_NEXT_WINDOW", window="third")
-        async with cluster.open_client() as client:
+        async with cluster.open_client("operator") as client:
             tasks = (await client.get("/council/tasks", project=PROJECT))["tasks"]
         assert cluster.stop("node-1") == 0
     finally:
@@ -110,7 +110,7 @@ async def test_stored_reports_read_back(tmp_path):
         with serving_whoosh(cluster):
             cluster.start()
             await cluster.wait_until_ready()
-            async with cluster.open_client() as client:
+            async with cluster.open_client("operator") as client:
                 tasks = [await client.get(f"/api/v1/tasks/fornax.{name}") for name in ("map", "issue-1")]
                 delivered, waiting = (await client.get("/api/v1/councils/fornax/artifacts"))["submissions"]
                 council = await client.get("/api/v1/councils/draco")
