@@ -181,13 +181,13 @@ def build_whoosh_app(
 
     def projects(request: web.Request) -> WhooshJsonResponse:
         names = [row["id"] for row in records.query_rows("SELECT id FROM projects ORDER BY id")]
-        return listed(
-            "projects", [records.read_project(name).document for name in _select_page(names, request)], len(names)
-        )
+        rows = [records.read_project(names[position]).document for position in _select_page(len(names), request)]
+        return listed("projects", rows, len(names))
 
     def tasks(request: web.Request) -> WhooshJsonResponse:
-        names = records.list_task_ids(request.query.get("status", ""))
-        return listed("tasks", records.read_tasks_by_id(_select_page(names, request)), len(names))
+        status = request.query.get("status", "")
+        total = records.count_tasks(status)
+        return listed("tasks", records.read_page_of_tasks(status, _select_page(total, request)), total)
 
     def agents(_: web.Request) -> WhooshJsonResponse:
         rows = records.query_rows("SELECT id AS agent_id, seen AS last_seen FROM agents ORDER BY id")
@@ -222,11 +222,11 @@ def build_whoosh_app(
     return app
 
 
-def _select_page(ids: list[str], request: web.Request) -> list[str]:
-    """Return the ids that the parameters `offset` and `limit` select, which by default are all."""
+def _select_page(total: int, request: web.Request) -> range:
+    """Return the positions that the parameters `offset` and `limit` select, which by default are all."""
     offset = request.query.get("offset", "")
     limit = request.query.get("limit", "")
-    rest = ids[int(offset) :] if offset.isdecimal() else ids
+    rest = range(total)[int(offset) :] if offset.isdecimal() else range(total)
     return rest[: int(limit)] if limit.isdecimal() else rest
 
 

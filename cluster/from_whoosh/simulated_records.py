@@ -23,6 +23,7 @@ CREATE TABLE IF NOT EXISTS claims(project TEXT, role TEXT, agent TEXT, PRIMARY K
 CREATE TABLE IF NOT EXISTS tasks(
     id TEXT PRIMARY KEY, project TEXT, title TEXT, issue_url TEXT, status TEXT, agent TEXT, evidence TEXT);
 CREATE INDEX IF NOT EXISTS tasks_by_issue ON tasks(project, issue_url);
+CREATE INDEX IF NOT EXISTS tasks_by_status ON tasks(status, id);
 CREATE TABLE IF NOT EXISTS issues(task TEXT PRIMARY KEY, body TEXT, labels TEXT, priority TEXT);
 CREATE TABLE IF NOT EXISTS results(task TEXT PRIMARY KEY, result TEXT);
 CREATE TABLE IF NOT EXISTS submissions(project TEXT, agent TEXT, artifact TEXT, PRIMARY KEY(project, artifact));
@@ -319,16 +320,17 @@ class WhooshDatabase:
         """
         return self._query_tasks("? IN ('', status) AND ? IN ('', project)", status, project)
 
-    def list_task_ids(self, status: str) -> list[str]:
-        """Return the sorted ids of the tasks that have ``status``, or of all tasks if that is empty."""
-        return [
-            name
-            for (name,) in self.database.execute("SELECT id FROM tasks WHERE ? IN ('', status) ORDER BY id", [status])
-        ]
+    def count_tasks(self, status: str) -> int:
+        """Count the tasks that have ``status``, or all tasks if that is empty."""
+        condition = _build_status_condition(status)
+        count: int = self.database.execute(f"SELECT count(*) FROM tasks WHERE {condition}", [status]).fetchone()[0]
+        return count
 
-    def read_tasks_by_id(self, names: list[str]) -> list[dict[str, Any]]:
-        """Return the tasks with these ids, sorted by id."""
-        return self._query_tasks("tasks.id IN (SELECT value FROM json_each(?))", json.dumps(names))
+    def read_page_of_tasks(self, status: str, positions: range) -> list[dict[str, Any]]:
+        """Return the tasks at ``positions`` among those that `count_tasks` counts, sorted by id."""
+        condition = _build_status_condition(status)
+        page = f"SELECT id FROM tasks WHERE {condition} ORDER BY id LIMIT {len(positions)} OFFSET {positions.start}"
+        return self._query_tasks(f"tasks.id IN ({page})", status)
 
     def _query_tasks(self, condition: str, *values: str) -> list[dict[str, Any]]:
         joined = (
@@ -340,6 +342,11 @@ class WhooshDatabase:
         return [
             _format_task_row(row) for row in self.query_rows(f"{joined} WHERE {condition} ORDER BY tasks.id", *values)
         ]
+
+
+def _build_status_condition(status: str) -> str:
+    """Build a condition whose one parameter is ``status``. SQLite uses the index only for a plain comparison."""
+    return "status = ?" if status else "? = ''"
 
 
 def _format_project_row(held: Mapping[str, Any]) -> dict[str, Any]:

@@ -48,6 +48,8 @@ from swoosh.errors import Malformed
 from swoosh.outcome import Code, build_not_admitted_response, build_unknown_outcome_response
 
 SYNC_TIMEOUT_SECONDS = 2.0
+LEADER_SEARCH_SECONDS = 3.0
+"""A node that has started hears from a leader within this time, if there is one."""
 SWOOSH_ONLY_PATHS = ("/webhooks/github", "/webhooks/gitlab")
 """Lists the webhook routes that only SWOOSH has, which are therefore never forwarded to WHOOSH."""
 
@@ -101,7 +103,7 @@ class WhooshProxy:
         ):
             self.recorder.record_if_unrouted(request)
             return await handler(request)
-        if node.machine.position.index == 0:
+        if self._must_wait_for_routing_flags():
             return responses.build_catching_up_response(["this node does not know yet who answers WHOOSH's callers"])
         began = node.clock.monotonic()
         try:
@@ -112,6 +114,18 @@ class WhooshProxy:
         failed = answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR
         self.calls = self.calls.with_call_added(1000 * (node.clock.monotonic() - began), failed=failed)
         return answer
+
+    def _must_wait_for_routing_flags(self) -> bool:
+        """Return whether this node has started without the flags, or with old ones that a leader may soon replace.
+
+        It may have missed a switch while it was down. Without a leader it goes by what it has, for the bypass's sake.
+        """
+        node = self._node
+        if node.machine.position.index == 0:
+            return True
+        if node.health.has_caught_up:
+            return False
+        return node.raft.has_recent_leader() or node.running_seconds < LEADER_SEARCH_SECONDS
 
     async def _dispatch_request(self, request: web.Request, handler: Handler) -> web.StreamResponse:
         node = self._node

@@ -254,11 +254,23 @@ async def test_a_node_that_is_cut_off_goes_by_the_flags_on_its_disk(legacy: Lega
     node = replacing(legacy.url, council="legacy")
     node.has_caught_up = False
     node.unready_reasons = ["no leader"]
+    node.raft.leader = None
+    node.running_seconds = to_whoosh.LEADER_SEARCH_SECONDS
     ask = await serve(node)
     assert await created(ask) == "whoosh"
     node.machine.position = Position(0, 0, 0)
     reply = await ask.get("/api/v1/projects/atlas", checked=False)
     assert (reply.status, reply.body["code"]) == (503, "COLD")
+
+
+@pytest.mark.parametrize(("leader", "running_seconds"), [(None, 0.1), ("n2", 60.0)])
+async def test_a_node_that_may_have_missed_a_switch_passes_nothing_on(legacy, serve, leader, running_seconds):
+    node = replacing(legacy.url, council="shadow")
+    node.has_caught_up = False
+    node.raft.leader = leader
+    node.running_seconds = running_seconds
+    reply = await (await serve(node)).post("/api/v1/projects", PROJECT, checked=False)
+    assert (reply.status, reply.body["code"], legacy.heard) == (503, "COLD", [])
 
 
 async def test_a_websocket_that_cannot_begin_opens_none_at_whoosh(legacy: Legacy, serve: Serve) -> None:

@@ -122,6 +122,7 @@ class UnreplicatedNode:
     serving_ability: ServingAbility = ServingAbility.ABLE
     first_index: int = 1
     started_ms: int = 0
+    running_seconds: float = 0.0
     policy: SecretPolicy = BUILT_IN
     settings: dict[str, Any] = field(default_factory=dict)
     plugins: Sequence[Any] = ()
@@ -199,10 +200,6 @@ class UnreplicatedNode:
         )
         self.keys_needing_restart: list[str] = []
         self.background: list[asyncio.Task[None]] = []
-
-    @property
-    def running_seconds(self) -> float:
-        return 0.0
 
     @property
     def unready_reason(self) -> str | None:
@@ -457,6 +454,9 @@ class FakeRaft:
         self.retention = SimpleNamespace(list_active_leases=dict)
         self.behind = 0
         self.is_rejoining = False
+
+    def has_recent_leader(self) -> bool:
+        return self.leader is not None
 
     @property
     def applied_index(self) -> int:
