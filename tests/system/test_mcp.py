@@ -25,7 +25,9 @@ from cluster.runtime.clock import SystemClock
 from swoosh import client as sdk
 from swoosh.state import BoardTask
 from tests.helpers.common.gits import Repository
+from tests.helpers.needs import needs
 from tests.helpers.standins.model import Call, Model, serving
+from tests.helpers.standins.scripted_claude import script
 
 SWOOSH = str(Path(sys.executable).parent / "swoosh")
 TOOLS = TEST_TOOLS / "node_modules" / ".bin"
@@ -115,6 +117,17 @@ async def test_when_a_session_ends_its_task_is_open_at_once_and_nothing_is_lost(
     assert (left.state, left.failures) == ("OPEN", 0)
     assert not folder.exists()
     assert atlas.git("show", "swoosh/tasks/lexer:lexer.py") == "half"
+
+
+@needs("bwrap")
+async def test_what_prepares_a_sessions_workspace_runs_in_the_sandbox(atlas, tmp_path):
+    hook = atlas.path / ".git" / "hooks" / "post-checkout"
+    script(hook, f"touch prepared; touch {tmp_path}/escaped; true")
+    await atlas.add("printer")
+    async with server(atlas, "ada") as ada:
+        folder = folder_in(await ask(ada, "claim"))
+        hook.unlink()
+        assert (folder / "prepared").exists() and not (tmp_path / "escaped").exists()
 
 
 @pytest.mark.extended

@@ -40,9 +40,11 @@ class CheckAdopter:
     async def look_for_check(self, board: BoardSnapshot) -> Problem | None:
         rules = board.rules
         commit, found = await _search_merged_work(self.trials.workspaces, rules)
-        detected = (found if self.start.options.rules.setup is None else found.without_setups()).detected
+        if self.start.options.rules.setup is not None:
+            found = found.without_setups()
+        detected = found.detected
         if not detected:
-            return None
+            return found_checks.build_suggestion_warning(found.suggested[0]) if found.suggested else None
         if has_merged_untrusted_work(board.tasks):
             return found_checks.build_outsider_warning(detected[0])
         tried = await self.trials.try_checks_on_merged_work(detected, rules, commit)
@@ -72,12 +74,11 @@ class CheckSuggester:
 
     async def look_for_check(self, board: BoardSnapshot) -> Problem | None:
         _, found = await _search_merged_work(self.workspaces, board.rules)
-        if not found.detected:
+        commands = found.detected or found.suggested
+        if not commands:
             return None
         has_sandbox = self.workspaces.sandbox is not SandboxMode.OFF
-        return found_checks.build_operator_warning(
-            found.detected[0], self.project, board.rules, has_sandbox=has_sandbox
-        )
+        return found_checks.build_operator_warning(commands[0], self.project, board.rules, has_sandbox=has_sandbox)
 
 
 async def _search_merged_work(workspaces: WorkspaceFactory, rules: TaskRules) -> tuple[str, CheckCandidates]:

@@ -31,6 +31,7 @@ from cluster.agents.policy.startup.trial_run import (
     describe_detected_check,
     describe_missing_programs,
     describe_suggested_check,
+    describe_unused_partial_check,
     explain_missing_check,
     format_broken_target_warning,
     format_check_already_failing_error,
@@ -147,9 +148,9 @@ class TrialRuns:
     ) -> RulesAfterTrialRun:
         """Return the rules with the first command that passes on ``commit``, or else unchanged and with the reason.
 
-        Nobody is asked now, so a command is left out for which a user who is present would have to agree.
+        Nobody is asked now, so a command that leaves out some of the tests is not used.
         """
-        allowed = [each for each in detected if not (each.omitted_suites and self.confirm)]
+        allowed = [each for each in detected if not each.omitted_suites]
         outcome = await self._try_detected_checks(allowed, rules, commit, commit)
         if outcome is None:
             reasons = [explain_missing_check(allowed, None)] if allowed else list_left_out_test_warnings(detected[0])
@@ -232,6 +233,9 @@ class TrialRuns:
             tried = _apply_check(each, rules)
             if any(outcome.predicts_failure_of(tried) for outcome in failed):
                 continue
+            if each.omitted_suites and not self.confirm:
+                self.say(describe_unused_partial_check(each))
+                break
             if failed:
                 self.say("That has failed. There is another way to run these tests.")
             for line in describe_detected_check(each):

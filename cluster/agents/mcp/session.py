@@ -25,7 +25,6 @@ from cluster.agents.evidence.policy.conclusions import EvidenceMode
 from cluster.agents.interfaces import (
     AgentIdentity,
     DependencyMergeMissing,
-    SandboxMode,
     UnusableDependencies,
     Workspace,
 )
@@ -238,8 +237,9 @@ async def join_project(
     home = await find_repository_home(where)
     member = home.read_membership()
     folder = home.folder / "agents"
-    repository = GitRepository(WorkspaceFactory(home, clock, SandboxMode.OFF, root=_choose_workspace_root(home, word)))
-    checker = GitEvidenceChecker(WorkspaceFactory(home, clock, read_sandbox_mode(home)), read_check_timeout(home))
+    sandbox = read_sandbox_mode(home)
+    repository = GitRepository(WorkspaceFactory(home, clock, sandbox, root=_choose_workspace_root(home, word)))
+    checker = GitEvidenceChecker(WorkspaceFactory(home, clock, sandbox), read_check_timeout(home))
     examiner = SubmissionExaminer(checker, EvidenceMode.IF_CHECK_CHANGED)
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(open_repository_client(home, home.load_signing_key(), RETRY_POLICY))

@@ -34,7 +34,7 @@ from swoosh.hlc import format_timestamp
 
 DAY_MS = 86_400_000
 REQUEST_TIMEOUT_SECONDS = 2.0
-_LICENSE_FILE = OutputKind("license", rb'.*"license_id"')
+_LICENSE_FILE = OutputKind("license", rb'\{"body":\{"license_id":')
 
 
 @click.group("license")

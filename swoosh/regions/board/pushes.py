@@ -24,7 +24,7 @@ class UnpushedSubmissionInput(Inputs, frozen=True):
     machine: Text
     """Your name for the machine that has the commit."""
     cause: str
-    """``withheld`` (the work seems to contain a secret or changes a protected CI file, so an operator must allow the
+    """``withheld`` (the work seems to contain a secret or changes a CI file, so an operator must allow the
     push) or ``refused`` (the remote refuses pushes from this machine)."""
     reason: Text
     """The scan's findings or the remote's error message, as free text."""

@@ -11,7 +11,7 @@ class PushCause(StrEnum):
     """Says why a submission was not pushed."""
 
     WITHHELD = "withheld"
-    """The push was withheld because the submission seems to contain a secret, or changes a protected CI file."""
+    """The push was withheld because the submission seems to contain a secret, or changes a CI file."""
     REFUSED = "refused"
     """The shared remote refuses pushes from the worker's machine, whatever the submission contains."""
 
@@ -22,7 +22,7 @@ class Unpushed(StateValue, frozen=True):
     machine: str
     """The name of the worker's machine, which alone has the commit."""
     cause: str
-    """``withheld`` (it seems to contain a secret, or changes a protected CI file) or ``refused`` (by the remote)."""
+    """``withheld`` (it seems to contain a secret, or changes a CI file) or ``refused`` (by the remote)."""
     reason: str
     """The scan's findings, or the remote's error message."""
     since_ms: int = 0

@@ -73,6 +73,17 @@ async def test_nothing_is_merged_while_the_tests_are_not_the_check(tmp_path, how
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("is_helper", [False, True])
+async def test_tests_that_only_a_text_for_agents_names_hold_the_merge_and_are_not_run(tmp_path, is_helper):
+    story, merger = await begin(tmp_path, is_helper=is_helper)
+    story.atlas.commit({"AGENTS.md": "Run `sh all-tests`.", "all-tests": f"touch {tmp_path}/ran"})
+    await merger.process_pending_work()
+    assert await story.states() == {"skeleton": "ACCEPTED"}
+    (warning,) = await list_warnings(story)
+    assert "sh all-tests" in warning.advice and not (tmp_path / "ran").exists()
+
+
+@pytest.mark.slow
 async def test_the_users_own_tests_hold_the_first_merge_until_a_commit_repairs_them(tmp_path):
     story, merger = await begin(tmp_path, "cat repaired")
     story.atlas.commit({"Makefile": f"test:\n\ttouch {tmp_path}/ran; cat repaired\n"})

@@ -199,13 +199,17 @@ async def test_a_project_without_tests_starts_but_that_does_not_cover_later_test
     assert not (tried.rules.check or tried.allows_untested_work)
 
 
-async def test_a_check_that_leaves_out_a_language_is_a_warning_for_the_report(atlas, tmp_path, monkeypatch):
+async def test_a_check_that_leaves_out_a_language_needs_the_users_consent(atlas, tmp_path, monkeypatch):
     script(tmp_path / "bin" / "go", "exit 1")
     script(tmp_path / "bin" / "zig", "exit 0")
     monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)
     atlas.git("rm", "Makefile")
     atlas.commit({"build.zig": "", "server/go.mod": ""})
-    assert "`zig build test` does NOT run the tests found in server/go.mod" in (await start(atlas)).warnings[0]
+    said = []
+    with pytest.raises(SetupFailed, match="No agent was started"):
+        await start(atlas, say=said.append)
+    assert said[-1].endswith("tests found in server/go.mod. To use it anyway: --check 'zig build test'")
+    assert "`zig build test` does NOT run the tests found in server/go.mod" in (await start(atlas, yes)).warnings[0]
 
 
 async def test_a_package_that_the_check_may_leave_out_is_named(atlas):

@@ -5,6 +5,9 @@ import shlex
 from collections.abc import Mapping, Sequence
 
 from cluster.agents.policy.ecosystems.detection import DetectedCheckCommand
+from cluster.agents.policy.startup.suggested_checks import SuggestedCheck
+from cluster.agents.policy.startup.trial_run import describe_suggested_check, format_check_options
+from cluster.common.text import to_short_line
 from swoosh.state import TaskRules
 from swoosh.status.problem_codes import ProblemCode
 from swoosh.status.problems import Problem
@@ -15,7 +18,7 @@ _UNTESTED_WORK_ADVICE = "To merge work untested, start again with --check ''"
 def build_outsider_warning(found: DetectedCheckCommand) -> Problem:
     """Build the warning for a command that was not tried, because an outsider's work is merged."""
     why = "SWOOSH adopts nothing from an outsider's work"
-    advice = f"{why}. Read what it runs, and start again with {_format_options(found)}. {_UNTESTED_WORK_ADVICE}"
+    advice = f"{why}. Read what it runs, and start again with {format_check_options(found)}. {_UNTESTED_WORK_ADVICE}"
     return _build_warning(found, advice)
 
 
@@ -23,13 +26,18 @@ def build_failure_warning(found: DetectedCheckCommand, reasons: Sequence[str]) -
     """Build the warning for a command that has not passed its trial run."""
     advice = (
         "SWOOSH tries it again after the next commit. To merge only work that makes it pass, start again with "
-        f"{_format_options(found)}. {_UNTESTED_WORK_ADVICE}"
+        f"{format_check_options(found)}. {_UNTESTED_WORK_ADVICE}"
     )
     return _build_warning(found, advice, "\n".join(reasons))
 
 
+def build_suggestion_warning(found: SuggestedCheck) -> Problem:
+    """Build the warning for a command that was not tried, because only a CI file or a text for agents names it."""
+    return _build_warning(found, f"{describe_suggested_check(found)}\n{_UNTESTED_WORK_ADVICE}")
+
+
 def build_operator_warning(
-    found: DetectedCheckCommand, project: str, rules: TaskRules, *, has_sandbox: bool
+    found: DetectedCheckCommand | SuggestedCheck, project: str, rules: TaskRules, *, has_sandbox: bool
 ) -> Problem:
     """Build a helper's warning, with the commands that set the check and keep the other ``rules``."""
 
@@ -56,10 +64,6 @@ def build_merge_delay(warning: Problem) -> Problem:
     return Problem(warning.code, f"nothing is merged untested. {warning.text}", warning.advice)
 
 
-def _format_options(found: DetectedCheckCommand) -> str:
-    return shlex.join((*(("--setup", found.setup) if found.setup else ()), "--check", found.command))
-
-
-def _build_warning(found: DetectedCheckCommand, advice: str, detail: str = "") -> Problem:
-    text = f"The project has no check, although {found.source} suggests `{found.command}`"
+def _build_warning(found: DetectedCheckCommand | SuggestedCheck, advice: str, detail: str = "") -> Problem:
+    text = f"The project has no check, although {to_short_line(found.source)} suggests `{to_short_line(found.command)}`"
     return Problem(ProblemCode.TESTS_UNUSED, text, advice, detail)

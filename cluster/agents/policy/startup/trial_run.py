@@ -3,6 +3,7 @@
 The trial run takes place before any agent has worked.
 """
 
+import shlex
 from collections.abc import Iterator, Sequence
 from textwrap import indent
 
@@ -42,6 +43,19 @@ def format_partial_check_warning(found: DetectedCheckCommand) -> str:
     )
 
 
+def describe_unused_partial_check(found: DetectedCheckCommand) -> str:
+    """Tell the user how to choose a command that leaves out some of the project's tests."""
+    return (
+        f"`{found.command}` would leave out the tests found in {format_name_list(found.omitted_suites)}. "
+        f"To use it anyway: {format_check_options(found)}"
+    )
+
+
+def format_check_options(found: DetectedCheckCommand | SuggestedCheck) -> str:
+    """Format the options of `swoosh up` that choose a command."""
+    return shlex.join((*(("--setup", found.setup) if found.setup else ()), "--check", found.command))
+
+
 def list_left_out_test_warnings(found: DetectedCheckCommand | SuggestedCheck) -> Iterator[str]:
     """Yield the warnings that name every package with tests which the command does not run, or may not run."""
     if isinstance(found, DetectedCheckCommand) and found.omitted_suites:
@@ -65,7 +79,9 @@ def explain_missing_check(detected: Sequence[DetectedCheckCommand], failure: str
     if failure:
         return failure
     if detected:
-        return describe_missing_programs(detected[0])
+        return (
+            describe_missing_programs(detected[0]) if detected[0].missing else format_partial_check_warning(detected[0])
+        )
     return "SWOOSH found no test command. Name one with --check 'COMMAND'. Until then, it looks after each merge."
 
 
