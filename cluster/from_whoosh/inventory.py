@@ -17,6 +17,7 @@ from cluster.from_whoosh.lists import ROWS_PER_PAGE, read_list_if_served
 from cluster.http.whoosh.briefs import is_same_brief
 from cluster.network.repositories import RepositoryLookup, normalize_repository_address
 from cluster.runtime.clock import Clock, SystemClock
+from cluster.runtime.together import run_for_each
 from swoosh.errors import Malformed
 from swoosh.state import ProjectRegions
 
@@ -105,6 +106,8 @@ class MigrationSystemData(NamedTuple):
         return self._replace(projects=projects, left=left)
 
 
+CLUSTER_REQUESTS_AT_ONCE = 16
+"""Each request waits for the cluster's disks or its majority, which serve several at once. WHOOSH gets one at a time."""
 _ID_FIELDS = {
     RowKind.AGENTS: ("agent_id", "id"),
     RowKind.TASKS: legacy.TASK_ID_FIELDS,
@@ -113,7 +116,7 @@ _ID_FIELDS = {
 
 
 async def read_data_for_migration(
-    read: DocumentReader, *, like: MigrationSystemData | None = None, of_cluster: bool = False
+    read: DocumentReader, *, like: MigrationSystemData | None = None, of_cluster: bool = False, at_once: int = 1
 ) -> MigrationSystemData:
     """Read the projects, councils, tasks and agents of WHOOSH or of a cluster.
 
@@ -123,13 +126,20 @@ async def read_data_for_migration(
     are then returned as tasks.
     """
     data = await read_lists(read, SystemClock())
-    data = await add_councils(read, data, data.projects if like is None else match_projects(like, data).values())
+    names = data.projects if like is None else match_projects(like, data).values()
+    at_once = CLUSTER_REQUESTS_AT_ONCE if of_cluster else at_once
+    data = await add_councils(read, data, names, at_once)
     projects = dict(data.projects)
     listed = dict(data.listed)
-    for name, project in data.projects.items() if of_cluster else ():
+
+    async def add_stored_issues(name: str) -> None:
+        project = projects[name]
         stored = list(_find_issues_without_task(await _read_ingested_sources(read, name), project))
         projects[name] = project._replace(tasks=[*project.tasks, *stored])
         listed[RowKind.TASKS] = listed.get(RowKind.TASKS, 0) + len(stored)
+
+    if of_cluster:
+        await run_for_each(data.projects, add_stored_issues, at_once)
     return data._replace(projects=projects, listed=listed)
 
 
@@ -175,13 +185,18 @@ def _parse_project(document: Mapping[str, Any], tasks: Sequence[WhooshListedTask
         raise WhooshReadError(f"project {legacy.get_project_id(document)[:80]}: {error.reason}") from None
 
 
-async def add_councils(read: DocumentReader, data: MigrationSystemData, names: Iterable[str]) -> MigrationSystemData:
+async def add_councils(
+    read: DocumentReader, data: MigrationSystemData, names: Iterable[str], at_once: int = 1
+) -> MigrationSystemData:
     """Read the councils of the named projects, and return ``data`` with them."""
     projects = dict(data.projects)
-    for name in names:
+
+    async def add_council(name: str) -> None:
         project = projects[name]
         if not project.is_for_repository and (council := await read(legacy.format_council_path(project.council))):
             projects[name] = _parse_project({**project.council, **council}, project.tasks)
+
+    await run_for_each(names, add_council, at_once)
     return data._replace(projects=projects)
 
 

@@ -9,7 +9,6 @@ tasks become items of a Design Brief instead, and `swoosh worker run --brief-fil
 plan.
 """
 
-import asyncio
 import json
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from enum import Enum, auto
@@ -24,6 +23,7 @@ from cluster.common import derived_ids, lenient
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.golden import HttpExchange, RequestSender
 from cluster.from_whoosh.inventory import (
+    CLUSTER_REQUESTS_AT_ONCE,
     LeftRow,
     MigrationProjectData,
     MigrationSystemData,
@@ -34,7 +34,7 @@ from cluster.from_whoosh.inventory import (
 from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask
 from cluster.from_whoosh.task_matching import collapse_to_markdown_line, format_brief_item, match_tasks_across_systems
 from cluster.network.repositories import RepositoryLookup, is_same_repository, normalize_repository_address
-from cluster.runtime.together import cancel_and_wait
+from cluster.runtime.together import run_for_each
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
 from swoosh.state import ProjectRegions
@@ -45,8 +45,6 @@ COPY_ROUNDS_MAX = 5
 
 Agents, projects, roles, tasks and results need one round each, because each kind of item depends on the previous kind.
 """
-PROJECTS_IMPORTED_AT_ONCE = 8
-"""Each step waits for the cluster's disks, which take several at once. WHOOSH gets one request at a time."""
 UNLISTED_RESULT = "accepted, but not listed afterwards; it may have been removed, or share its id with another"
 CHANGED_RESULT = "not done, since the task has changed meanwhile"
 UNKNOWN_AGENT = "unknown"
@@ -71,6 +69,7 @@ class MigrationStep(NamedTuple):
     ``what`` names the item, and ``becomes`` says what it becomes there. ``request`` creates the item. If it is None, an
     operator has to add the item. ``adds`` is the task that the step adds, if any. If the item is a row of one of the
     source's lists, ``kind`` names that list. ``follows`` is the source's task whose claim or result the step copies.
+    ``is_own_issue`` says that the step adds an issue of the project's own repository, whose id no other step can take.
     """
 
     project: str
@@ -80,6 +79,7 @@ class MigrationStep(NamedTuple):
     adds: WhooshListedTask | None = None
     kind: RowKind | None = None
     follows: WhooshListedTask | None = None
+    is_own_issue: bool = False
 
     @property
     def label(self) -> str:
@@ -129,8 +129,9 @@ async def copy_missing_items(
     With a ``source``, copy a claim or its end only if that still has the task as in ``held``. The nodes send newer
     changes to WHOOSH meanwhile, which an outdated step would undo.
     """
+    at_once = 1 if to is TaskDestination.WHOOSH else CLUSTER_REQUESTS_AT_ONCE
     for _ in range(COPY_ROUNDS_MAX):
-        due = list(plan_migration_steps(held, await read_data_for_migration(target, like=held), to))
+        due = list(plan_migration_steps(held, await read_data_for_migration(target, like=held, at_once=at_once), to))
         settled = ("done", UNLISTED_RESULT, CHANGED_RESULT)
         new = [step for step in due if step.request is not None and results.get(step) not in settled]
         for step in due:
@@ -138,34 +139,43 @@ async def copy_missing_items(
                 results[step] = UNLISTED_RESULT
             results.setdefault(step, "for an operator" if step.request is None else "not done")
         execute = partial(_execute_migration_step, ask=ask, results=results, source=source)
-        await _execute_by_project(new, execute, 1 if to is TaskDestination.WHOOSH else PROJECTS_IMPORTED_AT_ONCE)
+        await _execute_steps(new, execute, at_once)
         if not new:
             break
         changed = {step.project for step in new}
         held = held._replace(projects={name: each for name, each in held.projects.items() if name in changed})
 
 
-async def _execute_by_project(
+async def _execute_steps(
     steps: Sequence[MigrationStep], execute: Callable[[MigrationStep], Awaitable[None]], at_once: int
 ) -> None:
-    """Execute the steps for agents, and then those of ``at_once`` projects at a time, each project's in their order."""
+    """Execute ``at_once`` steps at a time, and keep the order of those that depend on each other.
+
+    Agents come first. Then each project gets its council and its first task, which may create it. The issues of its
+    own repository keep their numbers, so they are added before those of others.
+    """
     by_project: dict[str, list[MigrationStep]] = {}
+    own_issues: list[MigrationStep] = []
+    other_tasks: dict[str, list[MigrationStep]] = {}
+    with_task: set[str] = set()
     for step in steps:
-        by_project.setdefault(step.project, []).append(step)
-    for step in by_project.pop("", ()):
-        await execute(step)
-    waiting = iter(by_project.values())
+        if step.adds is None or step.project not in with_task:
+            by_project.setdefault(step.project, []).append(step)
+        elif step.is_own_issue:
+            own_issues.append(step)
+        else:
+            other_tasks.setdefault(step.project, []).append(step)
+        if step.adds is not None:
+            with_task.add(step.project)
 
-    async def work() -> None:
-        for project_steps in waiting:
-            for step in project_steps:
-                await execute(step)
+    async def execute_in_order(sequence: Sequence[MigrationStep]) -> None:
+        for step in sequence:
+            await execute(step)
 
-    workers = [asyncio.ensure_future(work()) for _ in range(at_once)]
-    try:
-        await asyncio.gather(*workers)
-    finally:
-        await cancel_and_wait(workers)
+    await execute_in_order(by_project.pop("", ()))
+    await run_for_each(by_project.values(), execute_in_order, at_once)
+    await run_for_each(own_issues, execute, at_once)
+    await run_for_each(other_tasks.values(), execute_in_order, at_once)
 
 
 async def _execute_migration_step(
@@ -296,11 +306,12 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
     due = [each for each in pair.held.tasks if each.id not in matches or not _is_same_work(each, matches[each.id])]
     is_any_missing = len(matches) < len(pair.held.tasks)
     numbers = {derive_task_id(each.name.removeprefix("issue-")) for each in pair.there.tasks if is_any_missing}
+
+    def is_own(task: WhooshListedTask) -> bool:
+        return normalize_repository_address(task.normalized_issue_address).startswith(f"{own}/")
+
     # Issues of several repositories may share a number. Those of the project's own go first, and keep theirs.
-    for task in sorted(
-        due,
-        key=lambda task: not normalize_repository_address(task.normalized_issue_address).startswith(f"{own}/"),
-    ):
+    for task in sorted(due, key=lambda task: not is_own(task)):
         what = f"issue {task.address}" if task.id == task.address else f"task {task.id}"
         if task.id in matches:
             there = matches[task.id]
@@ -313,9 +324,8 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
             yield MigrationStep(pair.name, what, advice, kind=RowKind.TASKS)
         elif to is not TaskDestination.BRIEF or pair.held.is_for_repository:
             body = {**place, **_build_ingest_body(task, own, numbers)}
-            yield MigrationStep(
-                pair.name, what, "a task", _build_post_request("/api/v1/tasks/ingest", body), task, RowKind.TASKS
-            )
+            request = _build_post_request("/api/v1/tasks/ingest", body)
+            yield MigrationStep(pair.name, what, "a task", request, task, RowKind.TASKS, is_own_issue=is_own(task))
         elif task.state != "DONE":
             yield MigrationStep(
                 pair.name,

@@ -1,7 +1,7 @@
 """Runs several concurrent parts of a program, and ends all of them when one part ends."""
 
 import asyncio
-from collections.abc import Awaitable, Collection
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from typing import Any
 
 
@@ -26,6 +26,21 @@ async def cancel_and_wait(running: Collection[asyncio.Future[Any]]) -> None:
         each.cancel()
     if running:
         await asyncio.wait(running)
+
+
+async def run_for_each[ItemT](items: Iterable[ItemT], action: Callable[[ItemT], Awaitable[None]], at_once: int) -> None:
+    """Run ``action`` for ``at_once`` items at a time, beginning them in their order. An error ends all of them."""
+    waiting = iter(items)
+
+    async def work() -> None:
+        for item in waiting:
+            await action(item)
+
+    workers = [asyncio.ensure_future(work()) for _ in range(at_once)]
+    try:
+        await asyncio.gather(*workers)
+    finally:
+        await cancel_and_wait(workers)
 
 
 async def run_until_first_ends_then_cancel_in_order(*parts: Awaitable[object]) -> None:
