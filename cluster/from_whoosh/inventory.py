@@ -107,7 +107,7 @@ class MigrationSystemData(NamedTuple):
 
 
 CLUSTER_REQUESTS_AT_ONCE = 16
-"""Each request waits for the cluster's disks or its majority, which serve several at once. WHOOSH gets one at a time."""
+"""Each request waits for the cluster's disks or majority, which serve several at once. WHOOSH gets one at a time."""
 _ID_FIELDS = {
     RowKind.AGENTS: ("agent_id", "id"),
     RowKind.TASKS: legacy.TASK_ID_FIELDS,

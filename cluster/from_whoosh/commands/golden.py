@@ -2,6 +2,7 @@
 another system, such as a SWOOSH cluster, with that recording.
 """
 
+import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from http import HTTPStatus
@@ -24,7 +25,7 @@ from swoosh.client.tokens import (
     AuthorisedTransport,
     ReadCredential,
 )
-from swoosh.client.transport import HttpTransport, RequestNotSent, ResponseLost
+from swoosh.client.transport import HttpReply, HttpTransport, RequestNotSent, ResponseLost
 from swoosh.errors import Malformed
 
 if TYPE_CHECKING:
@@ -134,23 +135,35 @@ async def open_request_sender(
     base = parse_endpoint(url)
     http = AuthorisedTransport(HttpTransport(), token)
     has_waited = False
+    waiting_turn = asyncio.Lock()
 
-    async def ask(sent: HttpExchange) -> HttpExchange:
-        nonlocal has_waited
+    async def send(sent: HttpExchange) -> HttpReply:
         headers = {**extra, **({"Content-Type": "application/json"} if sent.body else {})}
-        where = base + sent.path
         body = sent.body.encode() or None
+        return await http.request(
+            sent.method, base + sent.path, headers=headers, body=body, timeout=REQUEST_TIMEOUT_SECONDS
+        )
+
+    async def wait_and_send_again(sent: HttpExchange, reply: HttpReply) -> HttpReply:
+        nonlocal has_waited
         left = RATE_LIMIT_WAIT_MAX_SECONDS
-        while True:
-            reply = await http.request(sent.method, where, headers=headers, body=body, timeout=REQUEST_TIMEOUT_SECONDS)
+        while reply.status == HTTPStatus.TOO_MANY_REQUESTS:
             pause = retry.parse_retry_after(reply) or DEFAULT_RETRY_AFTER_SECONDS
             left -= pause
-            if reply.status != HTTPStatus.TOO_MANY_REQUESTS or left < 0:
+            if left < 0:
                 break
             if not has_waited:
                 print_message(f"{url} limits the number of requests, so this takes longer")
             has_waited = True
             await SystemClock().sleep(pause)
+            reply = await send(sent)
+        return reply
+
+    async def ask(sent: HttpExchange) -> HttpExchange:
+        reply = await send(sent)
+        if reply.status == HTTPStatus.TOO_MANY_REQUESTS:
+            async with waiting_turn:  # or one request could lose against the others until it gives up
+                reply = await wait_and_send_again(sent, reply)
         if cluster_id := get_answering_cluster_id(reply):
             on_cluster_answer(cluster_id)
         answer = reply.body.decode(errors="replace")
