@@ -29,17 +29,19 @@ async def prepare_for_workspaces(
 async def confirm_shared_databases(
     home: RepositoryHome, warn: Callable[[str], None], confirm: ConfirmCallback | None
 ) -> None:
-    """Warn of the shared databases to which the user has not agreed. If a user is present, ask and keep the answer.
+    """Name the shared databases to which the user has not agreed. If a user is present, ask and keep the answer.
 
     Raises:
-        ValueError: the user does not want to share them.
+        ValueError: the user does not want to share them, or cannot be asked.
     """
     settings = WorkspaceSettings.read(home)
     found = {(each.file, each.variable, each.location): each for each in await find_shared_databases(home)}
     if not (new := {key: each for key, each in found.items() if key not in settings.accepted_databases}):
         return
     warn(format_shared_database_warning([*new.values()]))
-    if confirm:
-        if not await confirm("Share it anyway? A yes is remembered."):
-            raise ValueError("nothing was run; give each workspace its own database with the options above")
-        replace(settings, accepted_databases=(*settings.accepted_databases, *new)).write(home)
+    advice = "nothing was run; give each workspace its own database with the options above"
+    if not confirm:
+        raise ValueError(f"{advice}. To share it anyway, name it with --env, or start once in a terminal and agree")
+    if not await confirm("Share it anyway? A yes is remembered."):
+        raise ValueError(advice)
+    replace(settings, accepted_databases=(*settings.accepted_databases, *new)).write(home)

@@ -120,16 +120,19 @@ async def test_sharing_a_database_is_asked_until_the_user_agrees(user, monkeypat
     async def confirm(_):
         return answers.pop()
 
-    await confirm_shared_databases(home, warnings.append, None)
-    with pytest.raises(ValueError, match="nothing was run"):
-        await confirm_shared_databases(home, warnings.append, confirm)
+    for way_to_ask in (None, confirm):
+        with pytest.raises(ValueError, match="nothing was run"):
+            await confirm_shared_databases(home, warnings.append, way_to_ask)
     for _ in range(2):
         await confirm_shared_databases(home, warnings.append, confirm)
     assert len(warnings) == 3 and "DB_NAME in .env names the database shop\n" in warnings[0]
     monkeypatch.setenv("DATABASE_URL", "postgres://db/other")
-    await confirm_shared_databases(home, warnings.append, None)
+    with pytest.raises(ValueError, match="name it with --env"):
+        await confirm_shared_databases(home, warnings.append, None)
     assert "DATABASE_URL in the environment" in warnings[3] and "shop" not in warnings[3]
     assert len((await user.open()).application.shared_databases) == 2
+    WorkspaceOptions({"DATABASE_URL": "postgres://db/other"}).store(home)
+    await confirm_shared_databases(home, warnings.append, None)
 
 
 @pytest.mark.parametrize(("output", "is_final"), [("EADDRINUSE", False), ("wrong", True)])
