@@ -9,7 +9,7 @@ from cluster.git.credentials import FORGE_CREDENTIALS
 
 _URL_LOGIN_PATTERN = re.compile(r"(https?://)[^/\s\"]*@")
 _AUTHORIZATION_HEADER_PATTERN = re.compile(r"(?i)\b(?:authorization|private-token):[^\"\n]*")
-_SECRET_KEY = r"(?:token|pass(?:word|phrase)?|secret|_auth|authident|[\w.-]key|credentials?)"
+_SECRET_KEY = r"(?:token|pass(?:word|wd|phrase)?|pwd?|secret|_auth|authident|[\w.-]key|credentials?)"
 _SECRET_LINE_PATTERN = re.compile(rf"(?im)^[^=\n]*{_SECRET_KEY}[\"']?[ \t]*(?:=|: ).*$")
 _SECRET_GIT_LINE_PATTERN = re.compile(r"(?im)^[ \t]*[\w-]*(?:token|pass|password|secret|apikey)[ \t]*=.*$")
 _SECRET_ELEMENT_PATTERN = re.compile(

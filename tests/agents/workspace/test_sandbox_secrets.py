@@ -32,10 +32,12 @@ FILES = {
     ".claude/settings.json": "{}",
     ".npmrc": "registry=https://npm.example/\n//npm.example/:_authToken=canary\n",
     ".config/pip/pip.conf": "[global]\nindex-url = https://pat:canary@pypi.example/simple\n",
+    ".gradle/gradle.properties": "ossrhPw=canary\n",
     ".m2/settings.xml": "<settings><servers><server><password>canary</password></server></servers></settings>",
 }
 VARIABLES = {
     **dict.fromkeys(("AWS_SECRET_ACCESS_KEY", "GH_TOKEN", "UV_PUBLISH_TOKEN", "OPENAI_API_KEY", "PGHOST"), "canary"),
+    **dict.fromkeys(("BW_SESSION", "OP_SESSION_pat", "SMTP_PW", "STRIPE_SK", "MNEMONIC"), "canary"),
     "DATABASE_URL": "postgres://db.example/canary",
     "BROKER": "amqp://pat:canary@broker.example",
     "PIP_INDEX_URL": "https://pat:canary@pypi.example/simple",

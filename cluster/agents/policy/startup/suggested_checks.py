@@ -30,10 +30,15 @@ _SCRIPT_KEYS = ("run", "script", "command", "commands", "bash")
 _TEST_WORDS = {"test", "tests", "runtests", "spec", *(name for each in LANGUAGES for name in each.test_programs)}
 _CHECK_WORDS = {"check", "verify", "validate"}
 _UNWANTED_PATTERN = re.compile(
-    r"(?i)(?<![a-z])(?:publish|deploy|upload|push|install|sudo|watch|secrets?|token|password)(?![a-z])|\|\||;|\s\|\s"
+    r"(?i)(?<![a-z])(?:publish|deploy|upload|push|(?<!skip-pkg-)install|sudo|watch|secrets?|token|password)(?![a-z])"
+    r"|\|\||;|\s\|\s"
     r"|^(?:(?:echo|export|if|for|while|test|mkdir|rm|cp|mv|cat|chmod|curl|wget|git|def|from|import)\s|[^\w.$])"
 )
 """Matches a line that does more than test, hides its exit code, or only prepares something."""
+_NO_TESTS_OPTION_PATTERN = re.compile(
+    r" (?:--(?:notest|no-run|collect-only|co|dry-run|list|listTests|help|version)|-DskipTests|-x test)(?![\w-])"
+)
+"""Matches an option with which a test program passes without running a test."""
 _SIDE_EFFECT_PATTERN = re.compile(r"(?i)(?<![a-z])(?:publish|deploy|upload|push|sudo|secrets?|token|password)(?![a-z])")
 _SHELL_SYNTAX_PATTERN = re.compile(r"""[;|#(){}\[`'"]|<<|&$|&>|^(?:if|for|while|until|case|set|source|pushd|shopt)\b""")
 """Matches a line that needs bash, or that may mean something else when it is joined to the next with `&&`."""
@@ -132,7 +137,7 @@ def _select_test_commands(script: str, folder: str) -> Iterator[str]:
     prefix = "" if folder == "." else f"cd {shlex.quote(folder)} && "
     for raw in script.replace("\\\n", " ").split("\n"):
         line = " ".join(raw.partition(" #")[0].split()).removeprefix("$ ")
-        if len(prefix + line) > _COMMAND_CHARS_MAX:
+        if len(prefix + line) > _COMMAND_CHARS_MAX or _NO_TESTS_OPTION_PATTERN.search(line):
             continue
         if re.fullmatch(r"cd \S+", line):
             prefix += f"{line} && "

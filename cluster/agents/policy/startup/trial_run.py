@@ -7,7 +7,6 @@ import shlex
 from collections.abc import Iterator, Sequence
 from textwrap import indent
 
-from cluster.agents.policy.applications.databases import COPIED_DATABASE_CAUTION
 from cluster.agents.policy.ecosystems.detection import DetectedCheckCommand
 from cluster.agents.policy.startup.suggested_checks import SuggestedCheck
 from cluster.common.text import format_name_list, to_short_line
@@ -132,5 +131,5 @@ def format_check_already_failing_error(rules: TaskRules) -> str:
     return (
         f"`{rules.check}` already fails on your branch {rules.base}, before any agent has worked. Fix it, give it what "
         f"it needs with --setup or with files in .worktreeinclude, or name another command with --check. "
-        f"{COPIED_DATABASE_CAUTION} The next start tries it again."
+        "The next start tries it again."
     )

@@ -51,6 +51,8 @@ def test_a_matrix_is_filled_in_if_known_and_steps_with_secrets_or_publishing_are
         ("CLAUDE.md", "```python\nassert test()\n```\n`make test \x1b[2K`", []),
         (".travis.yml", "script: &a [*a, make test]", ["make test"]),
         pytest.param(".travis.yml", "- " * 2_000, [], id="deep"),
+        ("AGENTS.md", "`tox run --notest`, `tox run --skip-pkg-install`", ["tox run --skip-pkg-install"]),
+        ("AGENTS.md", "`cargo test --no-run`, `pytest --collect-only`, `pytest --cov`", ["pytest --cov"]),
         (".travis.yml", "a: 'b", []),
         (".travis.yml", "", []),
     ],
