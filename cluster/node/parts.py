@@ -16,6 +16,7 @@ from cluster.raft.driver import RaftTransport
 from cluster.raft.journal import CACHED_ENTRIES_MAX
 from cluster.runtime.clock import Clock
 from cluster.runtime.randomness import Entropy
+from cluster.runtime.threads import Computer, compute_at_once
 from cluster.security.caller_certificate import CallerCertificateReloader
 from cluster.security.node_key import NodeKey
 from cluster.security.renewal import NodeCertificateReloader
@@ -53,6 +54,7 @@ class NodeDependencies:
     - ``free_bytes``: Returns how many bytes may still be written to the store's disk.
     - ``read_cpu_seconds``: Returns the processor time that this process has used.
     - ``process``: Tells why this process was frozen, and whether it may open more files.
+    - ``compute``: Runs a long computation, in a real node beside the event loop.
     - ``measure_disk``: Measures what occupies the disk. It is None if the node has no real disk.
     - ``check_snapshot``: Examines each new snapshot. None skips the examination.
     - ``history``: Holds the old log entries from which earlier states are reconstructed. It is None if this node keeps
@@ -79,6 +81,7 @@ class NodeDependencies:
     free_bytes: Callable[[], int]
     read_cpu_seconds: Callable[[], float] = lambda: 0.0
     process: ProcessWatch = field(default_factory=ProcessWatch)
+    compute: Computer = compute_at_once
     measure_disk: Callable[[], Awaitable[DiskUsage]] | None = None
     check_snapshot: SnapshotCheck | None = None
     history: History | None = None

@@ -5,6 +5,7 @@ with 501 (docs/whoosh.md). The module `adapter` has the code that all routes sha
 requests, one module for each kind of object. Rules that the statechart's guards enforce must not be repeated here.
 """
 
+import asyncio
 import re
 from weakref import WeakValueDictionary
 
@@ -41,6 +42,7 @@ def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
     app[reading.PROJECT_INDEX] = ProjectIndex(node.machine, node.clock)
     app[tasks.TASK_STATUS_INDEX] = TaskStatusIndex(node.machine, node.clock)
     app[webhooks.ISSUE_LOCKS] = WeakValueDictionary()
+    app[webhooks.TEXT_FILTER_LOCK] = asyncio.Lock()
     app[ingest.SOURCE_LOCKS] = WeakValueDictionary()
     app[SOURCE_INDEX] = TaskSourceIndex()
     app[stated_times.SENDER_CLOCKS] = stated_times.SenderClocks()

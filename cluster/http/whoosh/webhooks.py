@@ -19,6 +19,7 @@ the beginning of an issue that is too long for it.
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 from functools import cache, partial
 from http import HTTPStatus
 from typing import Any, NamedTuple
@@ -82,6 +83,9 @@ BACKGROUND_RETRY_SECONDS_MAX = 3_600.0
 RETRY_INTERVAL_SECONDS = 2.0
 ISSUE_LOCKS: web.AppKey[WeakValueDictionary[str, asyncio.Lock]] = web.AppKey("turns")
 """Holds a lock for each issue while an event about it is being decided."""
+SHORT_TEXT_CHARS = 4_000
+TEXT_FILTER_LOCK = web.AppKey("text_filter", asyncio.Lock)
+"""Lets one longer text be filtered at a time, since each takes memory, and processor time from the event loop."""
 LATE_RESPONSE_KEY: web.RequestKey[asyncio.Future[web.Response]] = web.RequestKey("late", asyncio.Future)
 """A webhook request has this key set if its event was acknowledged before the cluster had decided it.
 
@@ -343,9 +347,7 @@ async def _sync_task_with_issue(
     if (issue := issues.parse_issue(_build_ingest_request_body(event))) is None:
         raise Malformed("the issue has neither a title nor an address")
     read_text = cache(partial(decide_agent_text, meaning.source, meaning.authors, title=issue.title))
-    if len(meaning.source) > limits.BRIEF_CHARS_MAX:  # only all of it shows what is hidden, and that takes seconds
-        for collaborators in {meaning.collaborators, meaning.authors}:
-            await asyncio.to_thread(read_text, collaborators)
+    await _filter_beside_loop(request, meaning, read_text)
 
     def decide_on_text(project: Project) -> adapter.RequestDecision:
         decision = _decide_on_eligible_issue(node, issue, meaning, read_text, project)
@@ -355,6 +357,15 @@ async def _sync_task_with_issue(
         return decision
 
     return await propose(decide_on_text, is_current=not (meaning.is_label_unsure or reopens))
+
+
+async def _filter_beside_loop(
+    request: web.Request, meaning: _ClassifiedIssueEvent, read_text: Callable[[frozenset[str]], Part]
+) -> None:
+    """Fill the cache of ``read_text``. Even within its budget, the filter can take seconds."""
+    async with request.app[TEXT_FILTER_LOCK] if len(meaning.source) > SHORT_TEXT_CHARS else nullcontext():
+        for collaborators in {meaning.collaborators, meaning.authors}:
+            await request.app[NODE_APP_KEY].compute(partial(read_text, collaborators))
 
 
 def _build_ingest_request_body(event: IssueEvent) -> dict[str, Any]:

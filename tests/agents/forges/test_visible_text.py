@@ -9,8 +9,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.agents.forges.policy.material import GAP_NOTE, MISSING_END_NOTE, remove_gap_notes
-from cluster.agents.forges.policy.trust import decide_agent_text
+from cluster.agents.forges.policy import budgeted_parser
+from cluster.agents.forges.policy.material import GAP_NOTE, MISSING_END_NOTE, OmissionCause, remove_gap_notes
+from cluster.agents.forges.policy.trust import Endorsement, decide_agent_text
 from cluster.agents.forges.policy.visible_text import extract_visible_text
 from tests.helpers.system.displayed_text import open_issue_in_browser
 
@@ -141,6 +142,47 @@ def test_a_negated_template_argument_leaves_a_gap_since_only_some_forges_display
 )
 def test_a_text_that_is_nested_too_deeply_ends_with_a_note(source):
     assert extract_visible_text(f"Start {source} end").text.endswith(MISSING_END_NOTE)
+
+
+WIDE_TABLE = f"|{'a|' * 150}\n|{'-|' * 150}\n" + "x\n" * 150
+EXPANDING = {
+    "rows without cells": WIDE_TABLE,
+    "a repeated link": f"[a]: https://x.example/{'a' * 1_000}\n\n" + "[a] " * 300,
+    "a repeated anchor": f"<div><p><a href='https://x.example/{'a' * 1_000}'>" + "<p>a" * 300,
+    "repeated formatting": "<div><p>" + "".join(f"<b id={each}>" for each in range(30)) + "<p>a" * 300,
+    "quotations that end late": ">#\nb\n" * 50 + ">\n" * 200,
+}
+
+
+@pytest.mark.parametrize("kind", EXPANDING)
+def test_markup_that_expands_ends_with_a_note_and_is_still_passed_on(kind):
+    source = EXPANDING[kind]
+    part = decide_agent_text(f"{source}\n\nLAST", {"eve"}, {"ada"}, [Endorsement("ada", is_text_unchanged=True)])
+    assert part.is_allowed and part.text.endswith(MISSING_END_NOTE) and "LAST" not in part.text
+    assert OmissionCause.MISSING_END in [each.cause for each in part.omissions]
+    assert len(part.text) < 50 * len(source)
+
+
+@pytest.mark.parametrize("rows", [30, pytest.param(2_000, marks=pytest.mark.extended)])
+def test_an_ordinary_table_passes_whole(rows):
+    table = "| a | b | c | d |\n|---|---|---|---|" + "\n| 1 | **b** | `c` | [d](e) |" * rows
+    assert extract_visible_text(table) == (table, False, (), False)
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        f"Seen ![WORD][name]\n\n{WIDE_TABLE}\n[Name]: a.png",
+        "Seen <!-- WORD" + " a" * 1_000 + " -->",
+        "Seen $WORD" + " a" * 1_000 + "$",
+        'Seen\n\n[a]: b\n"WORD' + " a" * 1_000 + '"',
+        "Seen ![WORD][name]\n\n" + "a " * 1_000 + "\n\n> [name]: a.png",
+    ],
+    ids=range(5),
+)
+def test_a_cut_does_not_reveal_what_the_unread_rest_would_hide(source, monkeypatch):
+    monkeypatch.setattr(budgeted_parser, "SOURCE_CHARS_MAX", 1_500)
+    assert extract_visible_text(source).text == f"Seen\n\n{MISSING_END_NOTE}"
 
 
 PIECES = st.sampled_from(HIDING) | st.sampled_from(FRAGMENTS) | st.just("§")

@@ -48,6 +48,7 @@ from cluster.raft.skew import ClockRange
 from cluster.raft.timeouts import AdaptiveTimeouts, RaftTiming
 from cluster.raft.transfer import Handover
 from cluster.runtime.clock import Clock, SystemClock
+from cluster.runtime.threads import compute_at_once
 from cluster.security.node_key import NodeKey
 from cluster.shhh.policy import BUILT_IN, SecretPolicy
 from cluster.shhh.scanner import Scanner
@@ -158,6 +159,7 @@ class UnreplicatedNode:
         self.outbound_rules = OutboundRules(self.clock, ())
         self.providers: tuple[Any, ...] = (self.votes,)
         self.bootstrap_hash = None
+        self.compute = compute_at_once
         self.trace_parents = TraceParents()
         self.admission = AdmissionChecker(self.machine, insecure=self.insecure)
         self.signer = NodeSigner(self.machine, self.clock, NodeKey(KEYS["node"].private, KEYS["node"].principal))

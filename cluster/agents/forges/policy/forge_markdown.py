@@ -8,9 +8,11 @@ import re
 from itertools import pairwise, takewhile
 from typing import Any, NamedTuple
 
-from markdown_it import MarkdownIt
 from markdown_it.rules_block import StateBlock
 from markdown_it.token import Token
+
+from cluster.agents.forges.policy.budgeted_parser import INTERRUPTIBLE_BLOCKS, BudgetedParser
+from cluster.agents.forges.policy.markup_budget import SOURCE_CHARS_MAX
 
 PLAIN_DOLLAR = "\ufdd0"
 """Stands for a dollar sign outside code, which can begin a formula. Unicode reserves these four for internal use."""
@@ -29,7 +31,7 @@ _DRAWN_LANGUAGE_PATTERN = re.compile(
     re.IGNORECASE,
 )
 """Matches the languages that forges draw, and escapes or attributes that could name one."""
-_FRONT_MATTER_PATTERN = re.compile(r"\A\s*-{3,}[ \t]*\n(?:.*?^-{3,}[ \t]*$|.*)", re.DOTALL | re.MULTILINE)
+_FRONT_MATTER_PATTERN = re.compile(r"\s*-{3,}[ \t]*\n(?:.*?^-{3,}[ \t]*$|.*)", re.DOTALL | re.MULTILINE)
 _FOOTNOTE_PATTERN = re.compile(r"\[\^[^\]]+\]:")
 _LINK_DEFINITION_PATTERN = re.compile(r"^[ \t:]*\[[^\]\n]+\]:\s*\S+\s+[\"'(]", re.MULTILINE)
 """Matches a line of a paragraph in which another parser may see the definition of a link."""
@@ -53,26 +55,25 @@ class RenderedMarkdown(NamedTuple):
 
     html: str
     has_unused_source: bool
-
-
-class _ForgeParser(MarkdownIt):
-    def validateLink(self, url: str) -> bool:
-        """Accept every address. A forge removes a forbidden one, and does not show the link's source instead."""
-        return True
+    is_over_budget: bool = False
 
 
 def render_forge_markdown(markdown: str) -> RenderedMarkdown:
     """Render the text of an issue or a comment. The HTML is not sanitized."""
-    parser = _ForgeParser("commonmark", {"maxNesting": _NESTING_MAX}).enable(["table", "strikethrough"])
-    interrupted = ["paragraph", "reference", "blockquote", "list"]
-    parser.block.ruler.before("table", "extension", _parse_hidden_block, {"alt": interrupted})
+    parser = BudgetedParser(_NESTING_MAX)
+    parser.enable(["table", "strikethrough"])
+    parser.block.ruler.before("table", "extension", _parse_hidden_block, {"alt": INTERRUPTIBLE_BLOCKS})
     source = re.sub("\r\n?", "\n", markdown)
-    while front_matter := _FRONT_MATTER_PATTERN.match(source.removeprefix(GAP)):  # Gitea removes more than one
-        if _OPENING_MARKUP_PATTERN.search(front_matter[0]):
-            return RenderedMarkdown("", has_unused_source=False)
-        source = f"{GAP}\n\n{front_matter.string[front_matter.end() :]}"
+    source = source.removeprefix(GAP)
+    start = 0
+    while front_matter := _FRONT_MATTER_PATTERN.match(source, start, SOURCE_CHARS_MAX):  # Gitea removes more than one
+        start = front_matter.end()
+        if start == SOURCE_CHARS_MAX or _OPENING_MARKUP_PATTERN.search(front_matter[0]):
+            return RenderedMarkdown("", has_unused_source=False, is_over_budget=start == SOURCE_CHARS_MAX)
+    if start:
+        source = f"{GAP}\n\n{source[start:]}"
     environment: dict[str, Any] = {}
-    lines = source.split("\n")
+    lines = source[:SOURCE_CHARS_MAX].split("\n")
     parsed = parser.parse(source, environment)
     # The parser skips what is nested more deeply.
     tokens = list(
@@ -97,6 +98,8 @@ def render_forge_markdown(markdown: str) -> RenderedMarkdown:
             if child.type == "text":
                 child.content = child.content.replace("$", dollar)
     html = parser.renderer.render(tokens, parser.options, environment)
+    if parser.is_over_budget:
+        return RenderedMarkdown(html, has_unused_source, is_over_budget=True)
     if len(tokens) == len(parsed) and "is_cut" not in environment:
         html += END
     addresses = {each.attrGet("href") or each.attrGet("src") for token in tokens for each in token.children or ()}
@@ -140,7 +143,7 @@ def _has_uncertain_end(token: Token, lines: list[str]) -> bool:
     if token.type == "html_block":
         stray = _STRAY_CLOSING_TAG_PATTERN.match(token.content)
         return bool(
-            stray and re.search(r"[`~\[$#|<\\]|^\s*[:>]", _PLAIN_TAG_PATTERN.sub("", stray["rest"]), re.MULTILINE)
+            stray and re.search(r"[`~\[$#|<\\]|^[^\S\n]*[:>]", _PLAIN_TAG_PATTERN.sub("", stray["rest"]), re.MULTILINE)
         )
     if token.type == "inline":
         return bool(re.search(r"^[ \t]*:[ \t].*(?:```|~~~|[<\[$#|])", token.content, re.MULTILINE))

@@ -53,7 +53,10 @@ def _format_gaps(material: Material) -> Iterator[str]:
     if len(lines) > _LISTED_GAPS_MAX:
         lines[_LISTED_GAPS_MAX:] = ["- Further passages are missing."]
     if lines:
-        yield "Some text could not be passed on, because forges draw it, or differ in what they display of it:"
+        yield (
+            "Some text could not be passed on, because forges draw it, because they differ in what they display of "
+            "it, or because it has more markup than SWOOSH can check:"
+        )
         yield "\n".join(lines)
         yield "If agents need it, read it, and paste it into a comment as a code block."
 

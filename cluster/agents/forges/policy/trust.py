@@ -69,7 +69,7 @@ def decide_agent_text(
     visible = visible_text.extract_visible_text(text)
     visible_title = visible_text.keep_visible_characters(title)
     by_collaborators = [each for each in endorsements if each.by in collaborators]
-    if text.strip() and not remove_gap_notes(visible.text):
+    if text.strip() and not (remove_gap_notes(visible.text) or visible.is_over_budget):
         trust = TextTrust.ONLY_HIDDEN
     elif not by_collaborators:
         trust = TextTrust.NOT_PASSED_ON

@@ -2,7 +2,9 @@
 
 The Markdown is rendered as HTML. That is parsed by the HTML standard, as browsers and sanitizers do, and is written out
 as Markdown again. No source is copied. What no forge displays is *hidden text*. What only some display, or display as a
-drawing, leaves a *gap*, whose place is marked.
+drawing, leaves a *gap*, whose place is marked. A text also ends where its budget does (markup_budget.py).
+
+No single search of a pattern may take more than linear time, because it would hold up a node's other threads.
 """
 
 import re
@@ -15,6 +17,7 @@ from typing import Any, NamedTuple
 from justhtml import JustHTML
 
 from cluster.agents.forges.policy.forge_markdown import END, GAP, LITERAL_DOLLAR, PLAIN_DOLLAR, render_forge_markdown
+from cluster.agents.forges.policy.markup_budget import CHARS_PER_STEP, OUTPUT_CHARS_MAX, MarkupBudget
 from cluster.agents.forges.policy.material import GAP_NOTE, MISSING_END_NOTE
 from swoosh import limits
 
@@ -57,16 +60,23 @@ _HIDING_VALUES_BY_ATTRIBUTE = {
 _LAYOUT_ATTRIBUTES = re.compile("href|src|v?align|width|height|open|start|colspan|rowspan|border|dir|rel|target")
 _TINY_SIZE_PATTERN = re.compile(r"\s*\+?0*(?:[0-9](?![0-9]|[.0-9]*%)|[01](?:\.[0-9]*)?%)")
 """Matches a width or a height of less than ten pixels or two percent."""
-_SIZED_PICTURE_PATTERN = re.compile(r"!\[\]\(\S+\)\{[^{}]*?(?:width|height)=[\"']?0*[0-9](?![0-9])[^{}]*\}")
+_SIZED_PICTURE_PATTERN = re.compile(
+    r"!\[\]\((?:(?!!\[\]\()\S)+\)\{(?=[^{}]*+\})[^{}]*?(?:width|height)=[\"']?0*[0-9](?![0-9])[^{}]*\}"
+)
 """Matches a tiny picture in GitLab's notation."""
 _WIKI_LINK_PATTERN = re.compile(r"\[\[.*?(?:\]\]|$)", re.MULTILINE)
 _WIKI_OPTION_PATTERN = re.compile(r"[|=]|\.(?:jpe?g|png|tiff?|webp|gif|bmp|ico|svg)\s*\]\]", re.IGNORECASE)
 """Gitea and GitLab display only a part of a wiki link that has one of these."""
-_FORMATTING_TAG_PATTERN = re.compile(
-    r"<(?:b|big|code|em|font|i|nobr|s|small|strike|strong|tt|u)[\s/]+[^>\s]", re.IGNORECASE
-)
+_FORMATTING_TAGS = "b|big|code|em|font|i|nobr|s|small|strike|strong|tt|u"
+_FORMATTING_TAG_PATTERN = re.compile(rf"<(?:{_FORMATTING_TAGS})[\s/]+[^>\s]", re.IGNORECASE)
 _FORMATTING_TAGS_MAX = 32
 """The standard repeats each unclosed one in every later paragraph, so a text ends after this many with attributes."""
+_PLAIN_ATTRIBUTES = r'(?: \w++="[^"<>]*+")*+'
+_CLOSED_FORMATTING_PATTERN = re.compile(
+    rf"<(a|{_FORMATTING_TAGS}){_PLAIN_ATTRIBUTES}>[^<]*+(?:<(?:img|br){_PLAIN_ATTRIBUTES} ?/?>[^<]*+)*+</\1>"
+)
+_CLOSED_FORMATTING_DEPTH = 4
+_TAG_START_PATTERN = re.compile(rf"<((?:a|{_FORMATTING_TAGS})(?=[\s/>]))?", re.IGNORECASE)
 _PICTURE_NAME_PATTERN = re.compile(r"\S{1,64}|.{0,26}\d\d-\d\d-\d\d.{0,32}")
 """Forges put the name of an uploaded file into its alternative text. That is one word, or a screenshot's date."""
 _EMPHASIS_BY_TAG = {"b": "**", "strong": "**", "i": "*", "em": "*", "s": "~~", "del": "~~", "strike": "~~"}
@@ -85,6 +95,8 @@ _FORMULA_PATTERN = re.compile(
 _MARKER_PATTERN = re.compile(f"([{PLAIN_DOLLAR}{LITERAL_DOLLAR}{GAP}{END}])")
 _GAPS_PATTERN = re.compile(rf"{GAP}(?:\s*{GAP})*")
 _DEPTH_MAX = 100
+_COPIED_CHARS = 256
+"""Formatting this many characters of an element's content counts as one step."""
 _RAW_TEXTS_MAX = 20
 _DOLLARS_MAX = 200
 """The search for formulas takes quadratic time, so a text ends after this many dollar signs outside code."""
@@ -99,6 +111,7 @@ class VisibleText(NamedTuple):
     text: str
     has_hidden_text: bool
     pictures: tuple[str, ...] = ()
+    is_over_budget: bool = False
 
 
 @dataclass(slots=True)
@@ -125,8 +138,10 @@ def _extract(markdown: str) -> VisibleText:
         # With the marker, it is text for Markdown, and still a comment inside a block of HTML.
         other = _read_markdown(_LOWER_CASE_DECLARATION_PATTERN.sub(f"<!{GAP}", markdown))
         text = _keep_common_beginning(text, other.text)
-    pictures = tuple(each for each in visible.pictures if f"![]({each})" in text)
-    return VisibleText(_replace_markers(text), visible.has_hidden_text, pictures)
+    text = _replace_markers(text)
+    if len(text) > OUTPUT_CHARS_MAX:
+        text = _replace_markers(text[:OUTPUT_CHARS_MAX])
+    return visible._replace(text=text, pictures=tuple(each for each in visible.pictures if f"![]({each})" in text))
 
 
 _extract_from_short_text = lru_cache(maxsize=256)(_extract)
@@ -140,14 +155,26 @@ def _read_markdown(markdown: str) -> VisibleText:
     html = _DISPUTED_TAG_PATTERN.sub(GAP, _WORDLESS_TAG_PATTERN.sub("&lt;", page.html))
     for surplus in list(_FORMATTING_TAG_PATTERN.finditer(html))[_FORMATTING_TAGS_MAX:][:1]:
         html = html[: surplus.start()]
-    writer = _MarkdownWriter()
+    writer = _MarkdownWriter(len(markdown))
     text = writer.convert(html)
     for pattern in _ESCAPED_TAG_PATTERNS:
         if pattern.search(html):
-            text = _keep_common_beginning(text, _MarkdownWriter().convert(pattern.sub("&lt;", html)))
+            text = _keep_common_beginning(text, _MarkdownWriter(len(markdown)).convert(pattern.sub("&lt;", html)))
     text = PLAIN_DOLLAR.join(text.split(PLAIN_DOLLAR)[:_DOLLARS_MAX])
-    text = _SIZED_PICTURE_PATTERN.sub(GAP, _FORMULA_PATTERN.sub(GAP, text))
-    return VisibleText(text, page.has_unused_source or writer.has_hidden_text, tuple(writer.pictures))
+    text = _SIZED_PICTURE_PATTERN.sub(GAP, _leave_out_formulas(text))
+    has_hidden_text = page.has_unused_source or writer.has_hidden_text
+    return VisibleText(text, has_hidden_text, tuple(writer.pictures), page.is_over_budget or writer.is_over_budget)
+
+
+def _leave_out_formulas(text: str) -> str:
+    """Try each dollar sign in a search of its own, since one search for all would take quadratic time."""
+    pieces = []
+    kept_from = 0
+    for dollar in re.finditer(PLAIN_DOLLAR, text):
+        if dollar.start() >= kept_from and (formula := _FORMULA_PATTERN.match(text, dollar.start())):
+            pieces.append(text[kept_from : dollar.start()])
+            kept_from = formula.end()
+    return GAP.join([*pieces, text[kept_from:]])
 
 
 def _keep_common_beginning(text: str, other: str) -> str:
@@ -186,15 +213,21 @@ def _is_visible_character(character: str) -> bool:
 class _MarkdownWriter:
     """Converts one page of HTML."""
 
-    def __init__(self) -> None:
+    def __init__(self, source_chars: int) -> None:
+        self._parsing = MarkupBudget(source_chars)
+        self._writing = MarkupBudget(source_chars)
         self.has_hidden_text = False
         self.pictures: list[str] = []
         self._open = [_Element("")]
 
+    @property
+    def is_over_budget(self) -> bool:
+        return self._parsing.is_exceeded or self._writing.is_exceeded
+
     def convert(self, html: str) -> str:
-        waiting = _parse_in_reverse(html)
+        waiting = self._parse_in_reverse(html)
         raw_texts = 0
-        while waiting and len(self._open) < _DEPTH_MAX and raw_texts < _RAW_TEXTS_MAX:
+        while waiting and len(self._open) < _DEPTH_MAX and raw_texts < _RAW_TEXTS_MAX and not self._writing.is_exceeded:
             node = waiting.pop()
             if isinstance(node, _Element):
                 self._close_innermost()
@@ -204,7 +237,8 @@ class _MarkdownWriter:
                 self.has_hidden_text = True
             elif node.name in _RAW_TEXT_TAGS:
                 raw_texts += 1
-                waiting += self._read_raw_text(node)
+                content = self._read_raw_text(node)
+                waiting = content if self._parsing.is_exceeded else waiting + content
             elif _is_disputed(node):
                 self._open[-1].parts.append(GAP)
                 if node.query("select"):  # older parsers ignore end tags after that one, and hide more
@@ -242,7 +276,12 @@ class _MarkdownWriter:
         self.has_hidden_text = True
         if re.search(r"<[!?]|<\w+\s+\w", source):
             self._open[-1].parts.append(GAP)
-        return _parse_in_reverse(source)
+        return self._parse_in_reverse(source)
+
+    def _parse_in_reverse(self, html: str) -> list[Any]:
+        """Return the outermost nodes of as much HTML as the budget allows, the last one first."""
+        affordable = html[: _find_end_of_budget(html, self._parsing)]
+        return list(reversed(JustHTML(affordable, sanitize=False, fragment=True).root.children or ()))
 
     def _begin_element(self, node: Any) -> list[Any]:
         """Begin an element, and return what must be written for it, in reverse order."""
@@ -279,9 +318,12 @@ class _MarkdownWriter:
             attribute = "href" if element.tag == "a" else "src"
             is_shown = _read_address(element, attribute) and (content.strip() or element.tag == "img")
             self.has_hidden_text |= attribute in element.attributes and not is_shown
-        if parent.is_code and not (parent.parts and parent.parts[-1].endswith(PLAIN_DOLLAR)):
+        if self._writing.is_exceeded:
+            parent.parts.append(content)
+        elif parent.is_code and not (parent.parts and parent.parts[-1].endswith(PLAIN_DOLLAR)):
             parent.parts.append("\n" if element.tag == "br" else content)
         elif text := _format_element(element, parent, content):
+            self._writing.spend(max(len(text) - len(content), 0) // CHARS_PER_STEP + len(content) // _COPIED_CHARS)
             if text.endswith("\n\n") and parent.parts and not parent.parts[-1].endswith("\n"):
                 parent.parts.append("\n")
             parent.parts.append(text)
@@ -290,9 +332,17 @@ class _MarkdownWriter:
         parent.parts += ending
 
 
-def _parse_in_reverse(html: str) -> list[Any]:
-    """Return the outermost nodes of a piece of HTML, the last one first."""
-    return list(reversed(JustHTML(html, sanitize=False, fragment=True).root.children or ()))
+def _find_end_of_budget(html: str, budget: MarkupBudget) -> int:
+    """Return how much of ``html`` may be parsed. At each tag, the parser may repeat all unclosed formatting tags."""
+    for _ in range(_CLOSED_FORMATTING_DEPTH):
+        html = _CLOSED_FORMATTING_PATTERN.sub(lambda closed: " " * len(closed[0]), html)
+    unclosed = 0
+    for tag in _TAG_START_PATTERN.finditer(html):
+        budget.spend(1 + unclosed)
+        if budget.is_exceeded:
+            return tag.start()
+        unclosed += bool(tag[1])
+    return len(html)
 
 
 def _has_ancestor(node: Any, *tags: str) -> bool:
