@@ -273,6 +273,7 @@ PLACES = (
             "cluster/storage/project_loader.py",
             "cluster/storage/snapshot_taker.py",
             "cluster/storage/syncer.py",
+            "cluster/http/whoosh/__init__.py",
             "cluster/http/whoosh/ingest.py",
             "cluster/http/whoosh/webhooks.py",
             "cluster/agents/forges/tracking.py",
@@ -292,11 +293,11 @@ PLACES = (
             "cluster/storage/sync_marker.py",
             "cluster/events/file.py",
             "cluster/node/installation.py",
-            "cluster/http/whoosh/webhooks.py",  # parsing a very long issue would stop the node for seconds
+            *("cluster/runtime/threads.py", "cluster/node/loop_watch.py"),
             *("cluster/telemetry/logs.py", "cluster/runtime/system.py", "cluster/storage/purge.py", CHAOS),
             *("cluster/storage/archive.py", "cluster/integrity/empty_disk.py"),
         ),
-        advice="stay on the loop in small slices, or start a process; the simulation cannot replay a thread",
+        advice="stay on the loop in small slices, or call Node.compute; the simulation cannot replay a thread",
     ),
     Place(
         thing="starting a process",

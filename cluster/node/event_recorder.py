@@ -64,7 +64,7 @@ class EventRecorder:
         self._history.flush()
 
     def _record_freeze(self, seconds: float) -> None:
-        text = self._process.explain_freeze(seconds).value
+        text = str(self._process.explain_freeze(seconds))
         frozen = NodeProblem(NodeProblemCode.FROZEN, self._history.node, text, age_seconds=seconds)
         self._problems.record_past_problem(frozen)
         self._problems.note_freeze()

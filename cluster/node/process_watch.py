@@ -1,12 +1,13 @@
-"""Tells what the operating system has done to this node's process: why it was frozen, and whether it may open files."""
+"""Tells why this node's process was frozen, and whether it may open files."""
 
 import errno
 import math
 import os
 import signal
 from contextlib import ExitStack
-from enum import Enum
+from enum import StrEnum
 
+from cluster.node.loop_watch import LoopWatch
 from cluster.runtime.clock import Clock
 from cluster.storage.write_timer import WriteTimer
 
@@ -15,10 +16,11 @@ SHORTAGE_SECONDS = 3.0
 """A process at its limit gets and loses single descriptors all the time, so a shortage is reported for this long."""
 
 
-class FreezeCause(Enum):
+class FreezeCause(StrEnum):
     """Holds the text of a freeze's event, which names a cause only if the process has seen one."""
 
     SIGNAL = "was frozen: a signal had stopped its process"
+    OWN_WORK = "was frozen by its own work: {work}"
     DISK = "was frozen during a write to its disk"
     UNKNOWN = "was frozen: its process did not run, and saw no cause"
 
@@ -26,7 +28,7 @@ class FreezeCause(Enum):
 class ProcessWatch:
     """Knows nothing, which is right for a node that has no process of its own, as in a simulation."""
 
-    def explain_freeze(self, seconds: float) -> FreezeCause:
+    def explain_freeze(self, seconds: float) -> str:
         """Return why the process has not run for the last ``seconds``."""
         return FreezeCause.UNKNOWN
 
@@ -38,7 +40,8 @@ class ProcessWatch:
 class RealProcessWatch(ProcessWatch):
     """Watches this process. Create it in the main thread."""
 
-    def __init__(self, clock: Clock, writes: WriteTimer) -> None:
+    def __init__(self, clock: Clock, writes: WriteTimer, loop: LoopWatch) -> None:
+        self._loop = loop
         self._clock = clock
         self._writes = writes
         self._continued_at = -math.inf
@@ -50,8 +53,12 @@ class RealProcessWatch(ProcessWatch):
     def _note_continuation(self, *_: object) -> None:
         self._continued_at = self._clock.monotonic()
 
-    def explain_freeze(self, seconds: float) -> FreezeCause:
-        if self._clock.monotonic() - self._continued_at <= seconds:
+    def explain_freeze(self, seconds: float) -> str:
+        since = self._clock.monotonic() - seconds
+        block = self._loop.find_last_block()
+        if block is not None and block.ended_at >= since and block.seconds >= seconds / 2:
+            return FreezeCause.OWN_WORK.format(work=block.work)
+        if self._continued_at >= since:
             return FreezeCause.SIGNAL
         return FreezeCause.DISK if self._writes.has_written_throughout(seconds) else FreezeCause.UNKNOWN
 

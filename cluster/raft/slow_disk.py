@@ -59,17 +59,21 @@ class DiskStallBuffer:
         self._inbound: deque[tuple[str, RaftMessage]] = deque()
         self._outbound: deque[tuple[str, RaftMessage]] = deque()
         self._bytes: Counter[str] = Counter()
-        self._since = clock.monotonic()
+        self._since = self._read_disk_time()
         self._peer_count = peer_count
         self._election_min = election_min
         self._faster_peers: set[str] = set()
         self._others_took = math.inf
         journal.before_write = self._start_measuring
 
+    def _read_disk_time(self) -> float:
+        """Read a clock that stands still while a finished write waits for a busy loop. That is not the disk's time."""
+        return self._clock.monotonic() - self._journal.uncollected_seconds
+
     def _start_measuring(self) -> None:
         """Measure from the start of this write, unless messages still wait because of an earlier one."""
         if not self.is_stalled:
-            self._since = self._clock.monotonic()
+            self._since = self._read_disk_time()
             self._others_took = math.inf
             self._faster_peers.clear()
 
@@ -83,7 +87,7 @@ class DiskStallBuffer:
     @property
     def stall_seconds(self) -> float | None:
         """Return the seconds for which the node has been stalled by its disk, or None if it is not stalled."""
-        return self._clock.monotonic() - self._since if self.is_stalled else None
+        return self._read_disk_time() - self._since if self.is_stalled else None
 
     @property
     def _are_others_faster(self) -> bool:

@@ -30,6 +30,11 @@ def read_cpu_seconds() -> float:
     return time.process_time()
 
 
+def read_thread_cpu_seconds() -> float:
+    """Return the processor time that the calling thread has used."""
+    return time.thread_time()
+
+
 class TimerHandle(Protocol):
     """Represents a pending timer that can be cancelled."""
 

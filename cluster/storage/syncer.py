@@ -6,7 +6,7 @@ healthy node unreachable. The caller holds back everything that must not happen 
 
 Only one write runs at a time, in the order of the calls, because a second writer could restore data that the first
 writer had replaced. A write is never retried. A write that takes longer than `HUNG_SYNC_SECONDS` ends the process, even
-if the loop is blocked.
+if the loop is blocked. The time until the loop collects a finished write is never held against the disk.
 
 `BlockingSyncer` waits for each write, for tools and tests without an event loop. `MemorySyncer` simulates a disk on
 virtual time, whose syncs take a configured time or hang.
@@ -33,6 +33,7 @@ class BlockingSyncer:
     """Runs each write at once in the caller's thread, for tools and tests that have no event loop."""
 
     last_write_seconds = 0.0
+    uncollected_seconds = 0.0
 
     def start_write(self, write: SyncedWrite, finished: Callable[[], None]) -> bool:
         write()
@@ -63,6 +64,10 @@ class ThreadSyncer:
         """This is called in the writer thread with the seconds that each write took."""
         self._write: SyncedWrite | None = None
         self.last_write_seconds = 0.0
+        self._began_at: float | None = None
+        """This is set only while the writer thread waits for the disk."""
+        self._finished_at: float | None = None
+        self._uncollected_seconds = 0.0
         self._error: BaseException | None = None
         self._wake: Callable[[], object] = lambda: None
         self._threads = [
@@ -83,6 +88,12 @@ class ThreadSyncer:
         self._wake = lambda: _notify_loop(loop, finished)
         self._work.release()
         return False
+
+    @property
+    def uncollected_seconds(self) -> float:
+        """Return for how long, in all, finished writes have waited for the loop to notice them."""
+        finished_at = self._finished_at
+        return self._uncollected_seconds + (0.0 if finished_at is None else self._clock.monotonic() - finished_at)
 
     def is_done(self) -> bool:
         """Return whether no write is under way."""
@@ -105,6 +116,8 @@ class ThreadSyncer:
             thread.join()
 
     def _clear_write_and_raise_error(self) -> None:
+        self._uncollected_seconds = self.uncollected_seconds
+        self._finished_at = None
         self._write = None
         error = self._error
         self._error = None
@@ -117,12 +130,14 @@ class ThreadSyncer:
             write = self._write
             if write is None:
                 return
-            began = self._clock.monotonic()
+            began = self._began_at = self._clock.monotonic()
             try:
                 write()
             except BaseException as error:  # raised again in the caller's thread
                 self._error = error
-            self.last_write_seconds = self._clock.monotonic() - began
+            self._began_at = None
+            self._finished_at = self._clock.monotonic()
+            self.last_write_seconds = self._finished_at - began
             self.on_synced(self.last_write_seconds)
             self._done.release()
             self._wake()
@@ -133,12 +148,12 @@ class ThreadSyncer:
         The seconds are counted one by one instead of being read from a clock. So a process that was suspended for a
         minute does not mistake that for a hung disk.
         """
-        watched: SyncedWrite | None = None
+        watched: float | None = None
         seconds = 0
         while not self._closing.acquire(timeout=1.0):
-            write = self._write
-            seconds = seconds + 1 if write is not None and write is watched else 0
-            watched = write
+            began_at = self._began_at
+            seconds = seconds + 1 if began_at is not None and began_at == watched else 0
+            watched = began_at
             if seconds >= HUNG_SYNC_SECONDS:
                 _exit_on_hung_sync()
 
@@ -153,6 +168,8 @@ class MemorySyncer:
     Args:
         seconds: returns how long the next sync takes. Infinity means that the sync hangs.
     """
+
+    uncollected_seconds = 0.0
 
     def __init__(self, clock: Clock, seconds: Callable[[], float]) -> None:
         self._clock = clock

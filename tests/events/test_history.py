@@ -517,7 +517,7 @@ def test_entries_that_have_waited_before_a_freeze_count_from_their_beginning(fil
     history = start(file, clock)
     raft = SimpleNamespace(role=Role.LEADER, has_uncommitted_entries=True, commit_index=1, own_clock_error_us=0)
     machine = SimpleNamespace(registry=SimpleNamespace(cluster=None))
-    process = SimpleNamespace(find_file_shortage=lambda: None, explain_freeze=lambda _: SimpleNamespace(value="froze"))
+    process = SimpleNamespace(find_file_shortage=lambda: None, explain_freeze=lambda _: "froze")
     recorder = EventRecorder(history, raft, machine, process, list)
     for _ in range(checks):
         recorder.check(1)

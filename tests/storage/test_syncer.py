@@ -6,6 +6,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import pytest
 
@@ -121,3 +122,19 @@ def test_the_version_in_memory_can_be_slow() -> None:
 
 def _await(event: threading.Event) -> None:
     assert event.wait(DEADLINE)
+
+
+async def test_a_finished_write_that_a_busy_loop_has_not_collected_is_no_hung_sync(monkeypatch) -> None:
+    exits = []
+    monkeypatch.setattr("cluster.storage.syncer._exit_on_hung_sync", lambda: exits.append(1))
+    made = ThreadSyncer()
+    told = asyncio.Event()
+    made.start_write(lambda: None, told.set)
+    await asyncio.wait_for(told.wait(), DEADLINE)
+    seconds = iter([False] * 2 * HUNG_SYNC_SECONDS + [True])
+    with monkeypatch.context() as patch:
+        patch.setattr(made, "_closing", SimpleNamespace(acquire=lambda timeout: next(seconds)))
+        made._watch_for_hung_writes()
+    assert made.uncollected_seconds > 0
+    made.close()
+    assert not exits

@@ -44,6 +44,7 @@ from cluster.node import integrations_setup, reload
 from cluster.node.address_book import PeerAddressBook
 from cluster.node.identity import read_members
 from cluster.node.installation import watch_own_installation
+from cluster.node.loop_watch import LoopWatch
 from cluster.node.node import Node, create_snapshot_installer
 from cluster.node.parts import NodeDependencies
 from cluster.node.process_watch import RealProcessWatch
@@ -59,6 +60,7 @@ from cluster.runtime.file_watch import FileWatch
 from cluster.runtime.paths import exists, is_dir
 from cluster.runtime.process import catch_stop_signals, disable_core_dumps, raise_open_file_limit, tune_for_low_latency
 from cluster.runtime.randomness import Entropy, SystemEntropy
+from cluster.runtime.threads import compute_in_thread
 from cluster.runtime.version import VERSION
 from cluster.security import certificates, tls
 from cluster.security.node_key import NodeKey
@@ -272,6 +274,7 @@ async def run_node(
         sockets = integrations_setup.open_outbound_http_client(settings)
         stack.push_async_callback(sockets.close)
         transport = _build_peer_transport(settings, addresses, credentials, clock, entropy)
+        loop_watch = LoopWatch(clock)
         parts = NodeDependencies(
             clock=clock,
             entropy=entropy,
@@ -288,7 +291,8 @@ async def run_node(
             events=events,
             free_bytes=partial(measure_free_bytes, settings.data_dir),
             read_cpu_seconds=read_cpu_seconds,
-            process=RealProcessWatch(clock, kv.write_timer),
+            process=RealProcessWatch(clock, kv.write_timer, loop_watch),
+            compute=compute_in_thread,
             measure_disk=partial(
                 disk_usage.measure_disk_usage,
                 kv,
@@ -305,6 +309,7 @@ async def run_node(
             caller_certificate=caller_certificate,
         )
         node = Node(settings, genesis, chart, parts)
+        stack.enter_context(loop_watch.watch())
         PROCESS_SCANNER.scanner = node.secret_check.scanner
         _configure_redacted_logging(node.secret_check.scanner, settings.node_id, clock)  # it takes up a changed policy
         _exit_if_configured_members_mismatch(settings, node)

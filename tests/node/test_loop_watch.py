@@ -1,0 +1,53 @@
+"""A node names the route or job that has blocked its loop."""
+
+import signal
+import sys
+
+import pytest
+from aiohttp.test_utils import make_mocked_request
+from aiohttp.web import Application
+from structlog.testing import capture_logs
+
+from cluster.common.slices import run_without_pauses
+from cluster.node import loop_watch
+from cluster.node.process_watch import FreezeCause, RealProcessWatch
+from cluster.runtime.clock import ManualClock
+from cluster.storage.write_timer import WriteTimer
+
+JOB = "the job cluster.common.slices.run_without_pauses"
+
+
+@pytest.mark.parametrize(
+    ("cpu_seconds", "cause"), [(3, f"was frozen by its own work: {JOB}"), (0, FreezeCause.UNKNOWN)]
+)
+async def test_a_block_is_named_only_if_the_loop_has_worked(monkeypatch, cpu_seconds, cause):
+    used = [0]
+    monkeypatch.setattr(loop_watch, "read_thread_cpu_seconds", lambda: used[0])
+    monkeypatch.setattr(loop_watch, "PING_SECONDS", 0.001)
+    monkeypatch.setattr(loop_watch, "SAMPLE_SECONDS", 0.001)
+    monkeypatch.setattr(signal, "signal", lambda *_: None)
+    clock = ManualClock()
+    watch = loop_watch.LoopWatch(clock)
+    process = RealProcessWatch(clock, WriteTimer(), watch)
+
+    def work():
+        while not (watch._ping and watch._ping.samples):
+            yield
+        clock.advance(3)
+        used[0] += cpu_seconds
+
+    with watch.watch(), capture_logs() as lines:
+        run_without_pauses(work())
+        assert process.explain_freeze(3) == cause
+    assert [(each["event"], each["by"]) for each in lines] == ([("blocked", JOB)] if cpu_seconds else [])
+
+
+async def test_a_route_is_named_by_its_pattern():
+    app = Application()
+
+    async def handle(request): ...
+
+    app.router.add_get("/tasks/{id}", handle)
+    request = make_mocked_request("GET", "/tasks/secret", app=app)
+    request._match_info = await app.router.resolve(request)
+    assert loop_watch._find_route(sys._getframe()) == "GET /tasks/{id}"
