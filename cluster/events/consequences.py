@@ -4,7 +4,7 @@ A node that is cut off believes that all others are gone, and one that hardly ru
 Such events are left out if the histories also show their cause.
 """
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from cluster.events.elections import ElectionCause
 from cluster.events.event import Event, EventKind, EventState
 from cluster.events.problems import LONG_SECONDS, NodeProblemCode
+from cluster.events.time_index import TimeIndex, index_events
 
 TOLERANCE_MS = 5_000
 """Nodes notice the same change up to this far apart."""
@@ -34,7 +35,11 @@ def drop_consequences(observer: str, histories: Mapping[str, Sequence[Event]]) -
     events = sorted(histories[observer], key=lambda each: each.at_ms)
     absences = [each for each in events if each.code in CUT_OFF_CODES]
     freezes = [each for each in absences if each.code == NodeProblemCode.FROZEN]
-    silences = [each for each in events if each.code == NodeProblemCode.UNREACHABLE and each.count == 1]
+    silences = index_events(each for each in events if each.code == NodeProblemCode.UNREACHABLE and each.count == 1)
+    absences_of_peers = {
+        peer: index_events(each for each in history if each.kind is EventKind.STOP or each.code in CUT_OFF_CODES)
+        for peer, history in histories.items()
+    }
     events = _join_links_within_silences(observer, events, silences)
     links: defaultdict[frozenset[str | None], list[Event]] = defaultdict(list)
     for event in events:
@@ -49,9 +54,9 @@ def drop_consequences(observer: str, histories: Mapping[str, Sequence[Event]]) -
                 continue
             causes = freezes
             if event.node is not None and event.node in histories:
-                causes = [each for each in absences if each.at_ms <= event.at_ms + _SAME_CAUSE_MS]
+                causes = absences[: bisect_right(absences, event.at_ms + _SAME_CAUSE_MS, key=lambda each: each.at_ms)]
                 if _find_covering(causes, event, TOLERANCE_MS) is None:
-                    remaining.append(_skip_own_absence(event, causes, histories[event.node]))
+                    remaining.append(_skip_own_absence(event, causes, absences_of_peers[event.node]))
                     continue
         elif event.code in _CONSEQUENCE_CODES:
             causes = absences
@@ -67,25 +72,25 @@ def drop_consequences(observer: str, histories: Mapping[str, Sequence[Event]]) -
     return remaining
 
 
-def _skip_own_absence(silence: Event, own_absences: Iterable[Event], peer_history: Iterable[Event]) -> Event:
+def _skip_own_absence(silence: Event, own_absences: Sequence[Event], peer_absences: TimeIndex[Event]) -> Event:
     """If a node missed a peer first because it was cut off itself, let the silence begin when that peer was gone."""
-    own = next((each for each in own_absences if abs(each.at_ms - silence.at_ms) <= TOLERANCE_MS), None)
-    if own is None or own.count > 1 or silence.count > 1:
+    first = bisect_left(own_absences, silence.at_ms - TOLERANCE_MS, key=lambda each: each.at_ms)
+    own = own_absences[first] if first < len(own_absences) else None
+    if own is None or own.at_ms > silence.at_ms + TOLERANCE_MS or own.count > 1 or silence.count > 1:
         return silence
-    peer_absences = (each for each in peer_history if each.kind is EventKind.STOP or each.code in CUT_OFF_CODES)
-    beginnings = [each.at_ms for each in peer_absences if each.overlaps(silence.at_ms, own.end_ms)]
+    beginnings = [each.at_ms for each in peer_absences.find(silence.at_ms, own.end_ms)]
     return replace(silence, at_ms=int(max(silence.at_ms, min([own.end_ms, silence.end_ms, *beginnings]))))
 
 
-def _join_links_within_silences(observer: str, events: Iterable[Event], silences: Sequence[Event]) -> list[Event]:
+def _join_links_within_silences(observer: str, events: Iterable[Event], silences: TimeIndex[Event]) -> list[Event]:
     """A link that was broken twice, and has carried no message in between, was broken all the time."""
     joined: list[Event] = []
     first_indexes: dict[Event, int] = {}
     for event in events:
         silence = None
         if event.code == NodeProblemCode.LINK_BROKEN and event.count == 1:
-            on_link = (each for each in silences if {observer, each.node} == {event.node, event.subject})
-            silence = next((each for each in on_link if each.overlaps(event.at_ms, event.at_ms)), None)
+            lasting = silences.find(event.at_ms, event.at_ms)
+            silence = next((each for each in lasting if {observer, each.node} == {event.node, event.subject}), None)
         if silence in first_indexes:
             index = first_indexes[silence]
             joined[index] = replace(event, at_ms=joined[index].at_ms)
@@ -96,9 +101,10 @@ def _join_links_within_silences(observer: str, events: Iterable[Event], silences
     return joined
 
 
-def _find_longer_silence(link: Event, observer: str, silences: Iterable[Event]) -> Event | None:
+def _find_longer_silence(link: Event, observer: str, silences: TimeIndex[Event]) -> Event | None:
     """Only a third node can show that both ends of a link run. Without that node, the link may have stayed broken."""
-    on_link = (each for each in silences if {observer, each.node} == {link.node, link.subject})
+    lasting = silences.find(link.end_ms, link.end_ms)
+    on_link = (each for each in lasting if {observer, each.node} == {link.node, link.subject})
     return next((each for each in on_link if each.at_ms < link.end_ms < each.end_ms - TOLERANCE_MS), None)
 
 
@@ -138,12 +144,12 @@ def _list_nodes_that_may_have_caused(problem: Event) -> Sequence[str | None]:
     return problem.seen_by if is_missed_by_one else ()
 
 
-def drop_blame_of_absent_winner(election: Event, absences: Iterable[Event]) -> Event:
+def drop_blame_of_absent_winner(election: Event, absences: TimeIndex[Event]) -> Event:
     """A winner that was frozen or cut off itself cannot tell whether the previous leader had gone silent."""
     if election.code != ElectionCause.SILENT_LEADER or election.subject == election.node:
         return election
     since_ms = election.at_ms - (election.leaderless_ms or 0)
-    own = [each for each in absences if each.node == election.node]
+    own = [each for each in absences.find(since_ms - _BACKLOG_MS, election.at_ms) if each.node == election.node]
     neutral = replace(election, text=f"it had lost contact with {election.subject}")
     if any(each.overlaps(since_ms, election.at_ms) for each in own):
         return neutral

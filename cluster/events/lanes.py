@@ -13,6 +13,7 @@ from cluster.events.elections import ElectionCause, has_stopped_before
 from cluster.events.event import Event, EventKind, EventState
 from cluster.events.outages import JOINED_GAP_MS_MAX, OUTAGE_CODE
 from cluster.events.problems import NodeProblemCode
+from cluster.events.time_index import index_events
 
 
 class SpanKind(StrEnum):
@@ -82,12 +83,12 @@ def _is_absence(event: Event, members: Collection[str], silent: Collection[str])
 def _iter_leaderships(events: Sequence[Event], absences: Sequence[Event]) -> Iterator[tuple[Event, float, float]]:
     """Yield each time in which a node led, with its election. A leader may outlast an absence, but not a stop."""
     elections = [each for each in events if each.kind is EventKind.ELECTION]
-    outages = [each for each in events if each.code == OUTAGE_CODE]
+    outages = index_events(each for each in events if each.code == OUTAGE_CODE)
     for election, following in zip_longest(elections, elections[1:]):
         end_ms = math.inf if following is None else following.at_ms - (following.leaderless_ms or 0)
         if following is not None and following.code == ElectionCause.LEARNED:
             # No history says when this leadership ended, so it ends where the outage before the next one begins.
-            final = (each for each in outages if each.at_ms < end_ms <= each.end_ms + JOINED_GAP_MS_MAX)
+            final = (each for each in outages.find(end_ms - JOINED_GAP_MS_MAX, end_ms) if each.at_ms < end_ms)
             end_ms = min((each.at_ms for each in final), default=end_ms)
         end_ms = max(end_ms, election.at_ms)
         first = bisect_right(absences, election.at_ms, key=lambda each: each.at_ms)

@@ -1,6 +1,7 @@
 """Merges the histories of several nodes, so that one incident reads as a few lines."""
 
 import math
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
@@ -17,6 +18,7 @@ from cluster.events.consequences import (
 from cluster.events.elections import merge_election
 from cluster.events.event import Event, EventKind, EventState, StopCause
 from cluster.events.problems import NodeProblemCode, is_caused_by_clocks
+from cluster.events.time_index import index_events
 
 
 def merge_histories(histories: Mapping[str, Sequence[Event]]) -> list[Event]:
@@ -34,29 +36,38 @@ def merge_histories(histories: Mapping[str, Sequence[Event]]) -> list[Event]:
                 shared = replace(event, seen_by=())
                 others[shared] = (*others.get(shared, ()), observer)
     merged = [replace(event, seen_by=seen_by) for event, seen_by in others.items()]
-    merged = [_bound_crash_by_peers(event, histories) for event in merged]
+    last_heard_ms = _list_beginnings_of_silences(histories)
+    merged = [_bound_crash_by_peers(event, last_heard_ms[event.node]) for event in merged]
     joined = [_join(group) for records in problems.values() for group in _group_overlapping(records)]
     merged += drop_effects_of_starved_nodes(joined)
-    absences = [each for each in joined if each.code in CUT_OFF_CODES]
+    absences = index_events(each for each in joined if each.code in CUT_OFF_CODES)
     for records in elections.values():
         merged.append(merge_election([drop_blame_of_absent_winner(each, absences) for each in records]))
     return sorted((replace(each, text=_describe(each)) for each in merged), key=lambda each: each.at_ms)
 
 
-def _bound_crash_by_peers(event: Event, histories: Mapping[str, Sequence[Event]]) -> Event:
-    """Date a crash no earlier than the last message that a peer got. A power cut leaves the node's own time stale."""
-    if event.kind is not EventKind.STOP or event.code != StopCause.UNKNOWN:
-        return event
-    heard_ms = event.at_ms
+def _list_beginnings_of_silences(histories: Mapping[str, Sequence[Event]]) -> defaultdict[str | None, list[int]]:
+    """List for each node, in order, when a peer began to miss it, unless that peer had only just begun to listen."""
+    beginnings: defaultdict[str | None, list[int]] = defaultdict(list)
     for events in histories.values():
         starts = [each.at_ms for each in events if each.kind is EventKind.START]
         starts += (each.until_ms or 0 for each in events if each.code == NodeProblemCode.FROZEN)
-        for seen in events:
-            is_silence = seen.code == NodeProblemCode.UNREACHABLE and seen.node == event.node
-            is_first_look = any(abs(seen.at_ms - start_ms) <= TOLERANCE_MS for start_ms in starts if is_silence)
-            if is_silence and not is_first_look and heard_ms < seen.at_ms < event.end_ms:
-                heard_ms = seen.at_ms
-    return replace(event, at_ms=heard_ms)
+        starts.sort()
+        for silence in (each for each in events if each.code == NodeProblemCode.UNREACHABLE):
+            nearest = bisect_left(starts, silence.at_ms - TOLERANCE_MS)
+            if nearest == len(starts) or starts[nearest] > silence.at_ms + TOLERANCE_MS:
+                beginnings[silence.node].append(silence.at_ms)
+    for times in beginnings.values():
+        times.sort()
+    return beginnings
+
+
+def _bound_crash_by_peers(event: Event, last_heard_ms: Sequence[int]) -> Event:
+    """Date a crash no earlier than the last message that a peer got. A power cut leaves the node's own time stale."""
+    if event.kind is not EventKind.STOP or event.code != StopCause.UNKNOWN:
+        return event
+    before_end = bisect_left(last_heard_ms, event.end_ms)
+    return replace(event, at_ms=max(event.at_ms, last_heard_ms[before_end - 1])) if before_end else event
 
 
 def _get_joining_key(problem: Event) -> tuple[object, ...]:

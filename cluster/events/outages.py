@@ -5,7 +5,9 @@ is whatever kept that leader from working. Where the histories that are present 
 """
 
 import math
+from bisect import bisect_left
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from itertools import zip_longest
 from typing import NamedTuple
 
@@ -14,6 +16,7 @@ from cluster.events.elections import ElectionCause, has_stopped_before
 from cluster.events.event import Event, EventKind, EventState, Operation
 from cluster.events.history import HISTORY_DAMAGED_CODE
 from cluster.events.problems import NodeProblemCode, is_caused_by_clocks
+from cluster.events.time_index import TimeIndex, index_events
 
 OUTAGE_CODE = "outage"
 OUTAGE_MS_MIN = 4_000
@@ -73,11 +76,12 @@ def derive_availability(
         for election, following in zip_longest(elections, elections[1:])
         for pause in finder.find(election, following)
     ]
-    noticed = [each for each in pauses if each.length_ms >= PAUSE_MS_MIN]
+    noticed = sorted(each.at_ms for each in pauses if each.length_ms >= PAUSE_MS_MIN)
     lasting = [
         joined
         for joined in _join(pauses)
-        if joined.length_ms >= OUTAGE_MS_MIN and any(joined.at_ms <= each.at_ms < joined.until_ms for each in noticed)
+        if joined.length_ms >= OUTAGE_MS_MIN
+        and bisect_left(noticed, joined.at_ms) < bisect_left(noticed, joined.until_ms)
     ]
     return Availability(
         [finder.name_absent_nodes(each) for each in lasting if each.is_certain],
@@ -109,7 +113,7 @@ class _PauseFinder:
     def __init__(
         self, histories: Mapping[str, Sequence[Event]], merged: Sequence[Event], silent: Collection[str]
     ) -> None:
-        self._stops = [each for each in merged if each.kind is EventKind.STOP]
+        self._stops = index_events(each for each in merged if each.kind is EventKind.STOP)
         self._problems = {
             node: [each for each in events if each.kind is EventKind.PROBLEM and each.count == 1]
             for node, events in histories.items()
@@ -117,22 +121,31 @@ class _PauseFinder:
         members = len(histories) + len(silent)
         self._members = members
         self._tolerated = (members - 1) // 2
-        self._histories = histories
+        self._first_event_ms = {
+            node: min((each.at_ms for each in events), default=math.inf) for node, events in histories.items()
+        }
+        self._last_damage_ms = {
+            node: max((each.at_ms for each in events if each.code == HISTORY_DAMAGED_CODE), default=-math.inf)
+            for node, events in histories.items()
+        }
         changes = (each.at_ms for each in merged if each.code == Operation.MEMBERS)
         self._members_since_ms = max(changes, default=0)
+        # Many leaderships and outages ask for the same periods.
+        self._index = cache(lambda find, *arguments: TimeIndex[Period](find(*arguments), lambda each: each[:2]))
 
     def find(self, election: Event, following: Event | None) -> Iterator[Period]:
         """Yield the pauses from one election to the next."""
         end_ms = math.inf if following is None else following.at_ms
-        witnesses = [node for node in self._histories if self._has_history_since(node, election)]
+        witnesses = [node for node in self._problems if self._has_history_since(node, election)]
         may_others_serve = self._members - len(witnesses) > self._members // 2
         is_end_known = not may_others_serve if following is None else following.code != ElectionCause.LEARNED
         leader = election.node or ""
-        found = [*self._find_in_own_history(leader)]
+        term = (election.at_ms, end_ms)
+        found = self._index(self._find_in_own_history, leader).find(*term)
         if leader not in witnesses:
-            found += self._find_as_seen(leader, may_others_serve)
-            found += self._find_possible_refusals()
-        for stop in self._stops:
+            found += self._index(self._find_as_seen, leader, may_others_serve).find(*term)
+            found += self._index(self._find_possible_refusals).find(*term)
+        for stop in self._stops.find(*term):
             if stop.node == leader and stop.end_ms > election.at_ms and not has_stopped_before(stop, election):
                 is_exact = stop.state is not EventState.UNOBSERVED
                 found.append(Period(stop.at_ms, math.inf, f"its leader {leader} was down", is_exact))
@@ -150,18 +163,21 @@ class _PauseFinder:
 
     def _find_without_majority(self, since_ms: float, end_ms: float) -> Iterator[Period]:
         """Yield the times at which so many nodes were down or cut off that nobody can have led."""
-        absences = [_join(self._iter_absences(node, _CUT_OFF_CODES)) for node in self._problems]
-        for at_ms, until_ms in _find_overlaps(absences, self._tolerated + 1):
+        absences = self._index(self._find_joint_absences, tuple(self._problems), _CUT_OFF_CODES, self._tolerated + 1)
+        for at_ms, until_ms, *_ in absences.find(since_ms, end_ms):
             if self._members_since_ms <= at_ms < end_ms and until_ms > since_ms:
                 cause = "no majority of the nodes was in contact"
                 yield Period(max(at_ms, since_ms), min(until_ms, end_ms), cause, is_cause_vague=True)
 
+    def _find_joint_absences(self, nodes: Iterable[str], codes: Collection[str], least: int) -> Iterator[Period]:
+        absences = [_join(self._iter_absences(node, codes)) for node in nodes]
+        return (Period(*each) for each in _find_overlaps(absences, least))
+
     def _has_history_since(self, node: str, election: Event) -> bool:
         """Return whether a node's history reaches back to ``election``, and has not been damaged since."""
-        events = self._histories[node]
-        if any(each.code == HISTORY_DAMAGED_CODE and each.at_ms > election.at_ms for each in events):
+        if self._last_damage_ms[node] > election.at_ms:
             return False
-        return node in election.seen_by or any(each.at_ms <= election.at_ms for each in events)
+        return node in election.seen_by or self._first_event_ms[node] <= election.at_ms
 
     def _find_in_own_history(self, leader: str) -> Iterator[Period]:
         for problem in self._problems.get(leader, ()):
@@ -199,11 +215,14 @@ class _PauseFinder:
         for event in (*own, *(stop for stop in self._stops if stop.node == node)):
             yield Period(event.at_ms, event.end_ms)
 
+    def _was_mostly_absent(self, node: str, codes: tuple[str, ...], outage: Period) -> bool:
+        return _covers_most(self._index(self._iter_absences, node, codes), outage)
+
     def name_absent_nodes(self, outage: Period) -> Period:
         """Name the nodes that were down or frozen for most of an outage. If they were too many, they are its cause."""
-        absent = sorted(node for node in self._problems if _covers_most(self._iter_absences(node, ()), outage))
-        frozen = [NodeProblemCode.FROZEN]
-        halted = sorted(node for node in self._problems if _covers_most(self._iter_absences(node, frozen), outage))
+        absent = sorted(node for node in self._problems if self._was_mostly_absent(node, (), outage))
+        frozen = (NodeProblemCode.FROZEN,)
+        halted = sorted(node for node in self._problems if self._was_mostly_absent(node, frozen, outage))
         if self._members == 1:
             return outage
         if not halted:
@@ -216,8 +235,7 @@ class _PauseFinder:
             how = "down"
         absence = f"{who} {verb} {how}"
         if len(halted) > self._tolerated:
-            absences = [_join(self._iter_absences(node, frozen)) for node in halted]
-            together = (Period(*each) for each in _find_overlaps(absences, len(halted)))
+            together = self._index(self._find_joint_absences, tuple(halted), frozen, len(halted))
             return outage._replace(cause=absence if _covers_most(together, outage) else f"{absence} in turn")
         if outage.leader in halted:  # the cause names it already
             return self._name_cut_off_nodes(outage, halted)
@@ -226,8 +244,7 @@ class _PauseFinder:
 
     def _list_cut_off_nodes(self, outage: Period, halted: Collection[str]) -> list[str]:
         running = (node for node in sorted(self._problems) if node not in halted)
-        codes = [NodeProblemCode.NO_MAJORITY]
-        return [node for node in running if _covers_most(self._iter_absences(node, codes), outage)]
+        return [node for node in running if self._was_mostly_absent(node, (NodeProblemCode.NO_MAJORITY,), outage)]
 
     def _name_cut_off_nodes(self, outage: Period, halted: Collection[str]) -> Period:
         """Say why the running nodes did not replace their leader, if their histories show it."""
@@ -237,8 +254,9 @@ class _PauseFinder:
         return outage._replace(cause=f"{outage.cause}; {' and '.join(cut_off)} ran, but reached no majority")
 
 
-def _covers_most(periods: Iterable[Period], whole: Period) -> bool:
-    overlaps = (min(each.until_ms, whole.until_ms) - max(each.at_ms, whole.at_ms) for each in periods)
+def _covers_most(periods: TimeIndex[Period], whole: Period) -> bool:
+    near = periods.find(whole.at_ms, whole.until_ms)
+    overlaps = (min(each.until_ms, whole.until_ms) - max(each.at_ms, whole.at_ms) for each in near)
     return sum(max(0, overlap) for overlap in overlaps) > whole.length_ms / 2
 
 

@@ -1,13 +1,17 @@
 """Serves `GET /members/events`, which merges the histories of all members that respond. It needs no leader."""
 
+from collections.abc import Collection, Mapping
+from functools import partial
+from typing import Any, NamedTuple
+
 from aiohttp import web
 from msgspec.msgpack import Decoder
 
-from cluster.events.event import EventKind
+from cluster.events.event import Event, EventKind
 from cluster.events.history import HistoryExcerpt
 from cluster.events.lanes import build_lanes
 from cluster.events.merging import merge_histories
-from cluster.events.outages import build_outage_event, derive_availability
+from cluster.events.outages import Availability, build_outage_event, derive_availability
 from cluster.events.summary import summarize_period
 from cluster.http import responses
 from cluster.http.authorisation import requires
@@ -28,6 +32,33 @@ EVENTS_CALL = PeerCall[tuple[int, int], HistoryExcerpt](
 )
 
 
+class _MergedHistories(NamedTuple):
+    histories: dict[str, list[Event]]
+    silent: Collection[str]
+    events: list[Event]
+    availability: Availability
+
+
+class HistoryMerger:
+    """Remembers its last result, since an open page asks every few seconds, and events are rare."""
+
+    def __init__(self) -> None:
+        self._last: _MergedHistories | None = None
+
+    def merge(self, histories: dict[str, list[Event]], silent: Collection[str]) -> _MergedHistories:
+        last = self._last
+        if last is None or last.histories != histories or last.silent != silent:
+            events = merge_histories(histories)
+            availability = derive_availability(histories, events, silent)
+            events += (build_outage_event(outage, histories) for outage in availability.outages)
+            events.sort(key=lambda each: each.at_ms)
+            last = self._last = _MergedHistories(histories, silent, events, availability)
+        return last
+
+
+HISTORY_MERGER = web.AppKey("history_merger", HistoryMerger)
+
+
 async def serve_own_events(request: web.Request, peer: str, period: tuple[int, int]) -> HistoryExcerpt:
     """Return this node's events of a period to another member."""
     return request.app[NODE_APP_KEY].events.build_excerpt(*period)
@@ -38,7 +69,8 @@ async def serve_own_events(request: web.Request, peer: str, period: tuple[int, i
 async def get_events(request: web.Request) -> web.Response:
     """Respond with the events that overlap a period, and name the members whose history is missing."""
     await request.app[READ_THROTTLE].wait()
-    history = request.app[NODE_APP_KEY].events
+    node = request.app[NODE_APP_KEY]
+    history = node.events
     since_ms = parse_int_parameter(request, "since_ms", 0)
     until_ms = parse_int_parameter(request, "until_ms", limits.INTEGER_MAX)
     if until_ms < since_ms:
@@ -50,27 +82,34 @@ async def get_events(request: web.Request) -> web.Response:
     period = (since_ms - PERIOD_MARGIN_MS, until_ms + PERIOD_MARGIN_MS)
     excerpts, silent = await request.app[MEMBER_REPORTS].ask_all_members(EVENTS_CALL, period)
     excerpts[history.node] = history.build_excerpt(*period)
-    histories = {member: excerpt.events for member, excerpt in excerpts.items()}
-    merged = merge_histories(histories)
-    availability = derive_availability(histories, merged, silent)
-    merged += (build_outage_event(outage, histories) for outage in availability.outages)
-    merged.sort(key=lambda each: each.at_ms)
-    shown = [each for each in merged if each.overlaps(since_ms, until_ms) and each.kind not in hidden]
-    end_ms = min(until_ms, history.now_ms)
-    return responses.build_ok_response(
-        {
-            "node": history.node,
-            "now_ms": history.now_ms,
-            "summary": summarize_period(availability, shown, since_ms, end_ms),
-            "events": shown,
-            "lanes": build_lanes(merged, (*excerpts, *silent), since_ms, end_ms, silent),
-            "silent": silent,
-            "dropped": [
-                {"node": member, "kind": kind, "before_ms": before_ms}
-                for member, excerpt in sorted(excerpts.items())
-                for kind, before_ms in excerpt.dropped_before_ms.items()
-                if kind not in hidden and before_ms > since_ms
-            ],
-            "credentials_hidden": bool(hidden),
-        }
-    )
+    now_ms = history.now_ms
+    merger = request.app[HISTORY_MERGER]
+    fields = await node.compute(partial(_describe_period, merger, excerpts, silent, hidden, since_ms, until_ms, now_ms))
+    return responses.build_ok_response({"node": history.node, "now_ms": now_ms, **fields})
+
+
+def _describe_period(
+    merger: HistoryMerger,
+    excerpts: Mapping[str, HistoryExcerpt],
+    silent: Collection[str],
+    hidden: Collection[EventKind],
+    since_ms: int,
+    until_ms: int,
+    now_ms: int,
+) -> dict[str, Any]:
+    merged = merger.merge({member: excerpt.events for member, excerpt in excerpts.items()}, silent)
+    shown = [each for each in merged.events if each.overlaps(since_ms, until_ms) and each.kind not in hidden]
+    end_ms = min(until_ms, now_ms)
+    return {
+        "summary": summarize_period(merged.availability, shown, since_ms, end_ms),
+        "events": shown,
+        "lanes": build_lanes(merged.events, (*excerpts, *silent), since_ms, end_ms, silent),
+        "silent": silent,
+        "dropped": [
+            {"node": member, "kind": kind, "before_ms": before_ms}
+            for member, excerpt in sorted(excerpts.items())
+            for kind, before_ms in excerpt.dropped_before_ms.items()
+            if kind not in hidden and before_ms > since_ms
+        ],
+        "credentials_hidden": bool(hidden),
+    }
