@@ -7,10 +7,12 @@ also say that an item follows others. Explicit dependencies take precedence, so 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 from msgspec.structs import replace
 
 from cluster.agents.policy.plans.distinct_ids import separate_items
+from cluster.agents.policy.plans.large_phases import needs_closing_tasks
 from cluster.agents.policy.plans.model import (
     JointlyMergedItems,
     Plan,
@@ -61,6 +63,9 @@ def build_ordered_plan(
     by_id = {each.item.id: each for each in drafts if by_id[each.item.id] is each}
     items = {key: each.item for key, each in by_id.items()}
     notes = list(notes)
+    for item in [item for item in items.values() if item.stage][:1]:
+        text = "the last few items of a large phase wait for its other items, and the next phase waits for those few"
+        notes.append(PlanParserNote(item.file, item.line, text))
     ancestors = {key: _list_ancestor_ids(each, by_id) for key, each in by_id.items()}
     inherited = {key: _list_inherited_dependencies(key, items, ancestors) for key in items}
     notes += _defer_dependents_of_deferred_items(
@@ -95,9 +100,15 @@ def separate_drafts(drafts: Collection[PlanItemDraft]) -> None:
 
 
 def order_groups_sequentially(groups: Iterable[Sequence[PlanItemDraft]]) -> None:
-    """Make the drafts of each group follow all drafts of the previous group."""
+    """Make the drafts of each group follow all drafts of the previous group. Large groups only get their ``stage``."""
+    groups = list(filter(None, groups))
+    if any(needs_closing_tasks(len(earlier), len(later)) for earlier, later in pairwise(groups)):
+        for stage, group in enumerate(groups, 1):
+            for draft in group:
+                draft.item = replace(draft.item, stage=stage)
+        return
     before: tuple[str, ...] = ()
-    for group in filter(None, groups):
+    for group in groups:
         for draft in group:
             draft.follows += before
         before = tuple(draft.item.id for draft in group)

@@ -45,6 +45,8 @@ class PlanItem(Struct, frozen=True):
 
     If ``id`` does not show all of the title or name from which it comes, ``spare_id`` tells the item from others with
     that id. distinct_ids.py may swap the two.
+
+    In a plan with large phases, ``stage`` counts them from 1, and ``after`` lacks their order (large_phases.py).
     """
 
     id: str
@@ -61,6 +63,7 @@ class PlanItem(Struct, frozen=True):
     former_id: str | None = None
     acceptance: str = ""
     spare_id: str | None = None
+    stage: int = 0
 
     @property
     def is_open(self) -> bool:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from cluster.agents.policy.plans.large_phases import order_large_phases
 from cluster.agents.policy.plans.model import Plan, PlanItem, PlanItemState
 from cluster.agents.policy.plans.sync import PlanSyncDecision, SyncChangeKind, format_plan_notice
 from cluster.agents.policy.plans.tests_first import join_test_first_groups
@@ -15,7 +16,7 @@ _LISTED_TASKS_MAX = 8
 def describe_parsed_plan(plan: Plan, *, all_notes: bool = False) -> Iterator[str]:
     """Yield lines with a plan's format, its numbers of tasks and phases, and the reader's notes."""
     (plan,) = join_test_first_groups([plan], {})
-    still_open = [item for item in plan.items if item.is_open]
+    still_open = order_large_phases([item for item in plan.items if item.is_open], {}, may_revise=False)
     names = {item.id for item in still_open}
     phases = {item.phase for item in still_open if item.phase}
     tasks = format_count_with_noun(len(still_open), "task") + (

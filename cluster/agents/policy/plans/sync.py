@@ -156,7 +156,7 @@ def decide_add_only_sync(plans: Sequence[Plan], board: Mapping[str, BoardTask]) 
     """
     plans = join_test_first_groups(plans, board)
     sync = PlanSyncDecision(
-        _validate_plans_for_board(replace_item_ids(plans, assign_ids_for_adding(plans, board)), board)
+        _validate_plans_for_board(replace_item_ids(plans, assign_ids_for_adding(plans, board)), board, may_revise=False)
     )
     new = [item for item in sync.items if item.is_open and item.id not in board]
     _raise_if_items_contain_secret(new)
@@ -188,7 +188,7 @@ class _PlanSyncDecisionBuilder:
         ids = assign_task_ids(plans, board, checkout.before)
         own = map_tasks_to_item_ids(plans, board)
         self.plans = replace_item_ids(plans, ids, board)
-        self.sync = PlanSyncDecision(_validate_plans_for_board(self.plans, board))
+        self.sync = PlanSyncDecision(_validate_plans_for_board(self.plans, board, may_revise=True))
         self.items = {item.id: item for item in self.sync.items}
         self.item_ids = own | {name: item for item, name in ids.items()}
         self.plan_of = {item.id: plan.name for plan in self.plans for item in plan.items if item.is_open}
@@ -538,8 +538,10 @@ class _PlanSyncDecisionBuilder:
             )
 
 
-def _validate_plans_for_board(plans: Sequence[Plan], board: Mapping[str, BoardTask]) -> list[PlanItem]:
-    return validate_plans(plans, board, _count_tasks_against_limit(board))
+def _validate_plans_for_board(
+    plans: Sequence[Plan], board: Mapping[str, BoardTask], *, may_revise: bool
+) -> list[PlanItem]:
+    return validate_plans(plans, board, _count_tasks_against_limit(board), board=board, may_revise=may_revise)
 
 
 def _count_tasks_against_limit(board: Mapping[str, BoardTask]) -> int:

@@ -8,10 +8,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from cluster.agents.policy.plans.large_phases import order_large_phases
 from cluster.agents.policy.plans.model import Plan, PlanError, PlanItem, format_plan_location
 from cluster.common.text import format_name_list
 from swoosh import limits
-from swoosh.state import PRIORITY_LOWEST
+from swoosh.state import PRIORITY_LOWEST, BoardTask
 
 _TASK_BYTES_MAX = limits.BODY_BYTES_MAX * 3 // 4
 """A single task may take at most this many bytes, because it is sent in one request, which also needs room for its
@@ -20,12 +21,19 @@ envelope.
 _SHOWN_CYCLE_ITEMS_MAX = 8
 
 
-def validate_plans(plans: Sequence[Plan], known: Collection[str] = (), unfinished: int = 0) -> list[PlanItem]:
+def validate_plans(
+    plans: Sequence[Plan],
+    known: Collection[str] = (),
+    unfinished: int = 0,
+    *,
+    board: Mapping[str, BoardTask] | None = None,
+    may_revise: bool = False,
+) -> list[PlanItem]:
     """Validate ``plans`` for a board, and return their items.
 
     ``known`` holds the ids of the board's tasks, and ``unfinished`` counts its unfinished tasks. The result has each id
     once, in the order of the plans. An item that the board knows by its former id gets that id. Each item's ``after``
-    names only open items and tasks on the board.
+    names only open items and tasks on the board. ``board`` and ``may_revise`` are for ``order_large_phases``.
 
     Raises:
         PlanError: Two open items share an id, a dependency is unknown, dependencies form a cycle, or a limit is
@@ -35,6 +43,7 @@ def validate_plans(plans: Sequence[Plan], known: Collection[str] = (), unfinishe
     _check_task_count([item for item in items.values() if item.is_open and item.id not in known], unfinished)
     absent = {item.id for item in items.values() if not item.is_open and item.id not in known}
     result = [_remove_absent_dependencies(item, absent) for item in items.values()]
+    result = list(order_large_phases(result, board or {}, may_revise=may_revise))
     still_open = {item.id: item for item in result if item.is_open}
     for item in still_open.values():
         for name in item.after:
