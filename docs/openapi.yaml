@@ -279,6 +279,7 @@ paths:
       parameters:
         - {name: after, in: query, schema: {type: string}, description: The last id of the previous page}
         - {name: search, in: query, schema: {type: string}, description: Only projects with this text in their id}
+        - {name: only_ids, in: query, schema: {type: boolean}, description: "List all matching ids in `ids`, and leave `projects` empty"}
         - {$ref: "#/components/parameters/limit"}
         - {$ref: "#/components/parameters/consistency"}
         - {$ref: "#/components/parameters/maxStaleness"}
@@ -2439,6 +2440,7 @@ components:
           properties:
             next: {type: [string, "null"], description: "The value of `after` that gets the next page"}
             total: {type: integer, description: "The number of projects that match `search`, on all pages. `@cluster` is not counted"}
+            ids: {type: array, items: {type: string}, description: "With `only_ids`, the ids of all matching projects"}
             projects:
               type: array
               items:

@@ -55,6 +55,8 @@ def decode_text_file(data: bytes) -> str:
 
 def replace_unprintable(text: str) -> str:
     """Replace the characters that a terminal would interpret as commands, or that could hide text."""
+    if text.isprintable():
+        return text
     return "".join(each if _is_safe_to_print(each) else "\N{REPLACEMENT CHARACTER}" for each in text)
 
 

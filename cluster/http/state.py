@@ -23,6 +23,7 @@ from cluster.http.request import (
     build_node_origin_fields,
     build_read_origin_fields,
     get_request_context,
+    parse_bool_parameter,
     parse_int_parameter,
     parse_project_parameter,
     require_existing_project,
@@ -172,7 +173,7 @@ async def get_projects(request: web.Request) -> web.Response:
     """Respond with one page of the caller's projects, each with its current hash, phases and status.
 
     The page begins after the project id in the query parameter `after`. With the parameter `search`, list only the
-    projects whose id contains its value.
+    projects whose id contains its value. With `only_ids`, list just their ids, but all of them.
     """
     node = request.app[NODE_APP_KEY]
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
@@ -182,6 +183,9 @@ async def get_projects(request: web.Request) -> web.Response:
     await wait_for_requested_consistency(request)
     scope = get_request_context(request).scope
     visible = node.machine.project_ids() if scope.is_all else sorted(filter(node.machine.has_project, scope.names))
+    if parse_bool_parameter(request, "only_ids"):
+        ids, paging = select_page(visible, request.query.get("search", ""), after, max(1, len(visible)))
+        return responses.build_ok_response({"projects": [], "ids": ids, **paging, **build_read_origin_fields(request)})
     names, paging = select_page(visible, request.query.get("search", ""), after, limit)
     rows, seen = [], build_read_origin_fields(request)  # read first, so that a reader misses nothing after this index
     for name in names:

@@ -123,10 +123,29 @@ def test_without_a_node_completion_is_silent_and_asks_nobody(monkeypatch):
     assert (done.exit_code, done.output.strip()) == (0, "")
 
 
-def test_a_plain_table_looks_as_rich_prints_it(capsys):
-    columns = ("TASK", "AGENT", "WHAT")
-    rows = [("a-long-name", "", "[b]two words"), ("b", "ada", "")]
-    output.print_table(columns, rows)
-    plain = capsys.readouterr().out
-    output._print_wrapped_table(columns, rows, None)
-    assert plain == capsys.readouterr().out
+def test_a_table_is_aligned_in_any_script(capsys):
+    rows = [("地图", "", "[b]two\nlines"), ("Cafe\u0301", "ada"), ("b", None, "👩‍💻")]
+    output.print_table(("TASK", "AGENT", "WHAT"), rows, title="Tasks")
+    assert capsys.readouterr().out.splitlines() == [
+        "Tasks",
+        "TASK  AGENT  WHAT  ",
+        "地图         [b]two",
+        "             lines ",
+        "Cafe\u0301  ada          ",
+        "b     -      👩‍💻    ",
+    ]
+
+
+def test_a_terminal_gets_long_cells_wrapped_and_whole(capsys, monkeypatch):
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    monkeypatch.setenv("COLUMNS", "24")
+    output.print_table(("ID", "STATE", "WHAT"), [("a", "OPEN", "draw the rivers blue"), ("b", "DONE", "地图" * 4)])
+    lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()[1:]]
+    assert lines == ["a   OPEN   draw the", f"{'':11}rivers blue", "b   DONE   地图地图地图", f"{'':11}地图"]
+
+
+async def test_project_names_are_completed_without_reading_the_projects(url, monkeypatch):
+    monkeypatch.setattr("cluster.http.state.build_project_row", None)
+    variables = completing("swoosh", "state", "--endpoint", url, "--project", "def")
+    printed = (await asyncio.to_thread(swoosh, prog_name="swoosh", env=variables)).stdout
+    assert printed.splitlines()[1::3] == ["default"]

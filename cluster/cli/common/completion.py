@@ -12,7 +12,7 @@ from cluster.cli.common.connection import CommandConnection, find_repository_nod
 from cluster.cli.common.known_clusters import DEFAULT_ENDPOINT
 from cluster.cli.common.queries import iter_project_rows
 from cluster.runtime.clock import SystemClock, run_with_timeout
-from swoosh.client import Board, Client, ClientError
+from swoosh.client import Board, Client, ClientError, Rejected
 from swoosh.errors import Malformed
 from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.text import replace_unprintable
@@ -24,7 +24,7 @@ _MAX_HELP_CHARS = 70
 
 def complete_transition_name(_: click.Context, __: click.Parameter, incomplete: str) -> list[CompletionItem]:
     """Return the transition names that begin with the typed text."""
-    from cluster.config import packaged_chart
+    from cluster.storage.charts import packaged_chart
 
     names = (each.name for each in packaged_chart().iter_transitions())
     return [CompletionItem(name) for name in names if name.startswith(incomplete.upper())]
@@ -34,7 +34,10 @@ def complete_project_name(ctx: click.Context, _: click.Parameter, incomplete: st
     """Return the project names that begin with the typed text."""
 
     async def read(client: Client) -> list[CompletionItem]:
-        names = [row["project"] async for row in iter_project_rows(client)]
+        try:
+            names = (await client.get("/projects", search=incomplete, only_ids="true"))["ids"]
+        except Rejected:  # nodes of 0.14.0 refuse that parameter
+            names = [row["project"] async for row in iter_project_rows(client, search=incomplete)]
         return [CompletionItem(name) for name in names if name.startswith(incomplete)]
 
     return _fetch_completions(ctx, read)
