@@ -1,5 +1,6 @@
 """Parses the YAML that people write for SWOOSH. A repeated key is refused, since its first value would be lost."""
 
+from itertools import chain
 from typing import Any
 
 import yaml
@@ -8,6 +9,10 @@ YAML_NODES_MAX = 10_000
 """Limits the number of lists and mappings in a YAML document. libyaml crashes the process if about ten times as
 many are nested.
 """
+YAML_DEPTH_MAX = 100
+YAML_VALUES_MAX = 1_000_000
+"""Limits the values of a document, with each alias counted as what it stands for."""
+_TOO_DEEP = "it is nested too deeply"
 
 
 def parse_yaml(text: str, *, has_octal_numbers: bool = False) -> Any:
@@ -17,17 +22,34 @@ def parse_yaml(text: str, *, has_octal_numbers: bool = False) -> Any:
     for eight.
 
     Raises:
-        ValueError: it does not parse, or has a key twice. The message names the line.
+        ValueError: it does not parse, exceeds a limit, or has a key twice. The message names the line.
     """
     if sum(map(text.count, ("[", "{", "- ", "? "))) > YAML_NODES_MAX:
         raise ValueError(f"it has more than {YAML_NODES_MAX} lists and mappings")
-    loader = _StrictLoader if has_octal_numbers else _DecimalLoader
+    loader = (_StrictLoader if has_octal_numbers else _DecimalLoader)(text)
     try:
-        return loader(text).get_single_data()
+        if (root := loader.get_single_node()) is None:
+            return None
+        if _measure_node(root, {}, 0)[1] > YAML_VALUES_MAX:
+            raise ValueError(f"it has more than {YAML_VALUES_MAX} values, with those that its aliases repeat")
+        return loader.construct_document(root)
     except yaml.YAMLError as error:
         raise ValueError(_describe_error(text, error)) from None
     except RecursionError:
-        raise ValueError("it is nested too deeply") from None
+        raise ValueError(_TOO_DEEP) from None
+
+
+def _measure_node(node: yaml.Node, known: dict[yaml.Node, tuple[int, int]], level: int) -> tuple[int, int]:
+    """Return the depth of a node and the number of its values. Raise ValueError if it reaches too deep."""
+    if isinstance(node, yaml.ScalarNode):
+        return 0, 1
+    if node not in known and level < YAML_DEPTH_MAX:
+        children = chain.from_iterable(node.value) if isinstance(node, yaml.MappingNode) else node.value
+        measured = [_measure_node(each, known, level + 1) for each in children]
+        known[node] = 1 + max((depth for depth, _ in measured), default=0), 1 + sum(count for _, count in measured)
+    if node not in known or level + known[node][0] > YAML_DEPTH_MAX:
+        raise ValueError(_TOO_DEEP)
+    return known[node]
 
 
 def _describe_error(text: str, error: yaml.YAMLError) -> str:

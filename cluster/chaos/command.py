@@ -9,9 +9,10 @@ import random
 import shlex
 import signal
 import sys
+import traceback
 import uuid
-from collections.abc import Collection, Mapping
-from contextlib import closing, redirect_stdout
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import closing, contextmanager, redirect_stdout
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -115,6 +116,18 @@ class _FinishedRun:
     logs: Mapping[str, str] = field(default_factory=dict)
 
 
+@contextmanager
+def _end_inconclusively_on_error() -> Iterator[None]:
+    """Keep an unexpected exception from ending the command with 1, which would say that a guarantee was violated."""
+    try:
+        yield
+    except click.exceptions.Exit, click.Abort, click.ClickException:
+        raise
+    except Exception as error:
+        print_message(traceback.format_exc())
+        exit_with_error(f"there is no verdict, because of an unexpected {type(error).__name__}", RunVerdict.INVALID)
+
+
 @click.command(epilog="Example: swoosh chaos")
 @click.option(
     "--plan",
@@ -176,6 +189,7 @@ class _FinishedRun:
     help="Where to write the HTML report. Default: chaos-DATE-TIME.html. A failed run leaves a ZIP file beside it.",
 )
 @output_option
+@_end_inconclusively_on_error()
 def chaos(
     plan_file: Path | None,
     migration: bool,

@@ -21,6 +21,7 @@ from cluster.chaos.plan import PROCESS_ENDING_FAULTS, FaultKind, FaultStep
 from cluster.cli.operations.node_survey import SURVEY_INTERVAL_SECONDS
 from cluster.common.text import sanitize_last_lines
 from cluster.runtime.children import ChildProcess, StopMethod
+from cluster.runtime.paths import read_user_bytes
 from cluster.runtime.together import cancel_and_wait
 from swoosh import text
 from swoosh.settings_errors import convert_settings
@@ -60,7 +61,7 @@ def read_fault_commands(path: Path) -> dict[FaultKind, FaultCommands]:
     found = {}
     where = str(path)
     try:
-        for name, section in text.parse_toml(text.decode_text_file(path.read_bytes())).items():
+        for name, section in text.parse_toml(text.decode_text_file(read_user_bytes(path))).items():
             where = f"{path}, [{name}]"
             if name not in COMMAND_FAULTS:
                 raise ValueError(f"commands can cause only {', '.join(sorted(COMMAND_FAULTS))}")

@@ -13,6 +13,7 @@ import msgspec
 import yaml
 
 from cluster.runtime.exits import ExitCode
+from cluster.runtime.paths import read_user_bytes
 from swoosh import text
 from swoosh.settings_errors import convert_settings
 from swoosh.yaml_text import parse_yaml
@@ -93,6 +94,9 @@ DESTRUCTIVE_FAULTS = frozenset(
 
 After such a fault, the node can only return as a new member of the cluster.
 """
+
+CALLERS_MAX = 1_000
+FAULTS_MAX = 10_000
 
 LONG_PAUSE_SECONDS = 6.0
 """Is the default plan's limit for a pause of the writes. Without a limit, the verdict names a longer pause."""
@@ -240,7 +244,7 @@ def read_chaos_plan(path: Path) -> Plan:
         InvalidChaosPlan: The file cannot be read, or is not a valid plan.
     """
     try:
-        parsed = convert_settings(parse_yaml(text.decode_text_file(path.read_bytes())), Plan)
+        parsed = convert_settings(parse_yaml(text.decode_text_file(read_user_bytes(path))), Plan)
     except (OSError, ValueError) as error:
         raise InvalidChaosPlan(f"{path}: {error}") from None
     problems = list(_find_plan_problems(parsed))
@@ -260,8 +264,12 @@ def _find_plan_problems(plan: Plan) -> list[str]:
         problems.append("the plan has no steps; add at least one")
     if plan.nodes not in (3, 5):
         problems.append("nodes must be 3 or 5, since a single node serves nobody during a fault")
-    if plan.callers < 0 or plan.pause < 0:
-        problems.append("callers and pause must not be negative")
+    if min(plan.callers, plan.crowd, plan.pause) < 0:
+        problems.append("callers, crowd and pause must not be negative")
+    if max(plan.callers, plan.crowd) > CALLERS_MAX:
+        problems.append(f"callers and crowd may each be at most {CALLERS_MAX:,}, since one process runs them all")
+    if sum(step.times for step in plan.steps) > FAULTS_MAX:
+        problems.append(f"the steps may cause at most {FAULTS_MAX:,} faults in all; lower times")
     if not (math.isfinite(plan.pause) and math.isfinite(plan.recovered_within)):
         problems.append("pause and recovered_within must be finite numbers of seconds")
     messages = plan.messages

@@ -27,6 +27,9 @@ RUN_NAME = "run.json"
 HISTORY_NAME = "history.jsonl"
 RECORDS_FOLDER = "records"
 REDACTED = "[REDACTED]"
+JUDGED_BYTES_MAX = 256 << 20
+"""Limits the unpacked size of the files that are judged, since all of them are in memory at once."""
+_ENCRYPTED_FLAG = 1
 _URL_PASSWORD = re.compile(r"(?<=://)[^/\s@]+(?=@)")
 
 
@@ -72,15 +75,39 @@ def read_run_file(path: Path) -> RunObservations:
     """
     try:
         with zipfile.ZipFile(path) as archive:
-            run = msgspec.json.decode(archive.read(RUN_NAME), type=ChaosRun)
-            history = msgspec.json.Decoder(HistoryEvent).decode_lines(archive.read(HISTORY_NAME))
+            _check_members(archive)
+            run = msgspec.json.decode(_read_member(archive, RUN_NAME), type=ChaosRun)
+            history = msgspec.json.Decoder(HistoryEvent).decode_lines(_read_member(archive, HISTORY_NAME))
             dumps: dict[str, dict[str, bytes]] = {}
             for name in archive.namelist():
                 match name.split("/"):
                     case [folder, node, file] if folder == RECORDS_FOLDER and file:
-                        dumps.setdefault(node, {})[file.removesuffix(".jsonl")] = archive.read(name)
-    except (zipfile.BadZipFile, zlib.error, EOFError, KeyError, *DECODE_OR_DEPTH_ERRORS) as error:
+                        dumps.setdefault(node, {})[file.removesuffix(".jsonl")] = _read_member(archive, name)
+    except (zipfile.BadZipFile, zlib.error, EOFError, KeyError, NotImplementedError, *DECODE_OR_DEPTH_ERRORS) as error:
         raise RunAborted(
             f"{path} cannot be read ({error}); give the ZIP file of a run, to the release that has written it"
         ) from None
     return RunObservations(run, history, dict(dumps))
+
+
+def _check_members(archive: zipfile.ZipFile) -> None:
+    judged = [
+        each
+        for each in archive.infolist()
+        if each.filename in (RUN_NAME, HISTORY_NAME) or each.filename.startswith(f"{RECORDS_FOLDER}/")
+    ]
+    if any(each.flag_bits & _ENCRYPTED_FLAG for each in judged):
+        raise RunAborted(f"{archive.filename} is encrypted; unpack it, and pack its files again without a password")
+    if any(each.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED) for each in judged):
+        raise RunAborted(f"{archive.filename} has an unusual compression; unpack it, and pack its files with `zip`")
+    if sum(each.file_size for each in judged) > JUDGED_BYTES_MAX:
+        raise RunAborted(
+            f"{archive.filename} has more than {JUDGED_BYTES_MAX >> 20} MiB to judge, which is the limit; "
+            "read its verdict.txt, or repeat the run with fewer faults or callers"
+        )
+
+
+def _read_member(archive: zipfile.ZipFile, name: str) -> bytes:
+    """Unpack no more than the size that the archive has stated."""
+    with archive.open(name) as member:
+        return member.read(archive.getinfo(name).file_size + 1)

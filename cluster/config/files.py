@@ -4,6 +4,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.config.values import Misconfigured
+from cluster.runtime.paths import read_user_bytes
 from cluster.security.secret_files import SecretError, SecretFileDecryptor, SecretString
 from swoosh import text as text_file
 
@@ -43,7 +44,7 @@ class ReferencedFiles(NamedTuple):
         Raise Misconfigured if the file cannot be read.
         """
         try:
-            return text_file.decode_text_file(self.resolve_and_mark_used(name).read_bytes()).encode()
+            return text_file.decode_text_file(read_user_bytes(self.resolve_and_mark_used(name))).encode()
         except (OSError, ValueError) as error:
             raise Misconfigured(f"{key}: {self.folder / name}: {text_file.describe_read_error(error)}") from None
 

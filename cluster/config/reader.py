@@ -22,6 +22,7 @@ from cluster.config.keys import (
     split_annotated_type,
 )
 from cluster.config.values import Misconfigured
+from cluster.runtime.paths import read_user_bytes
 from swoosh import limits
 from swoosh import text as text_file
 from swoosh.settings_errors import find_settings_errors, refuse_no_break_spaces
@@ -79,7 +80,7 @@ def read_toml(path: Path) -> dict[str, Any]:
         Misconfigured: The file cannot be read, or is not TOML.
     """
     try:
-        text = text_file.decode_text_file(path.read_bytes())
+        text = text_file.decode_text_file(read_user_bytes(path))
         try:
             return text_file.parse_toml(text)
         except ValueError:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+USER_FILE_BYTES_MAX = 16 << 20
 _MISSING = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG)
 
 
@@ -55,3 +56,12 @@ def _has_mode(path: Path, test: Callable[[int], bool], *, follow_symlinks: bool 
         return False
     except ValueError:  # no file can have this name, for example because it contains a null byte
         return False
+
+
+def read_user_bytes(path: Path) -> bytes:
+    """Read a file that a user has named. Raise OSError if it is too large to be meant, or endless like a device."""
+    with path.open("rb") as file:
+        data = file.read(USER_FILE_BYTES_MAX + 1)
+    if len(data) > USER_FILE_BYTES_MAX:
+        raise OSError(errno.EFBIG, f"it has more than {USER_FILE_BYTES_MAX >> 20} MiB; name another file", str(path))
+    return data

@@ -38,7 +38,10 @@ DAY_SECONDS = 86_400
 _BOOTSTRAP_CHARS = 12
 GZIP_LEVEL = 1
 """Sets the gzip compression level of backups. Higher levels take several times as long, and save only a few percent."""
-_INVALID_ARCHIVE_ERRORS = (gzip.BadGzipFile, EOFError, zlib.error, tarfile.TarError)
+CONTENTS_BYTES_MAX = 64 << 20
+"""Limits the table of contents, which is enough for several hundred thousand files."""
+_EXTENDED_HEADER_BYTES_MAX = 64 << 10
+_INVALID_ARCHIVE_ERRORS = (gzip.BadGzipFile, EOFError, zlib.error, tarfile.TarError, RecursionError)
 
 
 class BackupContents(msgspec.Struct, frozen=True):
@@ -230,6 +233,8 @@ def verify_backup(path: Path, store: Path | None = None, history_directory: Path
             content = None if member is None else members.extractfile(member)
             if member is None or content is None or member.name != folder + file.name:
                 raise CorruptDataError(f"{path} is damaged: {file.name} is not in its place")
+            if member.size != file.size:
+                raise CorruptDataError(f"{path} is damaged: {file.name} has {member.size} bytes, and had {file.size}")
             with _open_extraction_target_or_devnull(targets[folder], file.name) as copy:
                 actual_digest = compute_file_digest(_copy_and_yield_chunks(content, copy))
             if actual_digest != file.sha256:
@@ -266,10 +271,21 @@ def _copy_and_yield_chunks(source: IO[bytes], target: IO[bytes]) -> Iterator[byt
         yield piece
 
 
+class _LimitedMember(tarfile.TarInfo):
+    """Refuses the headers that ``tarfile`` would read into memory whatever their size."""
+
+    def _proc_member(self, archive: tarfile.TarFile) -> tarfile.TarInfo:
+        is_file = self.type in (tarfile.REGTYPE, tarfile.AREGTYPE)
+        if self.type == tarfile.GNUTYPE_SPARSE or (not is_file and self.size > _EXTENDED_HEADER_BYTES_MAX):
+            raise tarfile.ReadError("a header is longer than any that a backup has")
+        member: tarfile.TarInfo = super()._proc_member(archive)  # type: ignore[misc]  # it is meant for subclasses
+        return member
+
+
 @contextmanager
 def _open_archive(path: Path) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]:
     try:
-        with gzip.open(path) as plain, tarfile.open(fileobj=plain, mode="r|") as members:
+        with gzip.open(path) as plain, tarfile.open(fileobj=plain, mode="r|", tarinfo=_LimitedMember) as members:
             yield plain, members
     except _INVALID_ARCHIVE_ERRORS as error:
         raise CorruptDataError(f"{path} is not a SWOOSH backup, or is truncated or damaged: {error}") from None
@@ -278,8 +294,12 @@ def _open_archive(path: Path) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]
 def _parse_table_of_contents(path: Path, members: tarfile.TarFile) -> BackupContents:
     first = members.next()
     head = None if first is None or first.name != CONTENTS_FILE_NAME else members.extractfile(first)
-    if head is None:
+    if first is None or head is None:
         raise CorruptDataError(f"{path} is not a SWOOSH backup: it does not begin with {CONTENTS_FILE_NAME}")
+    if first.size > CONTENTS_BYTES_MAX:
+        raise CorruptDataError(
+            f"{path} is damaged: {CONTENTS_FILE_NAME} has more than {CONTENTS_BYTES_MAX >> 20} MiB; use another backup"
+        )
     data = head.read()
     try:
         version = msgspec.json.decode(data, type=_BackupFormatVersion).format

@@ -56,6 +56,7 @@ Reading that many bytes takes about a second.
 DAY_US = 86_400_000_000
 FRAME_LENGTH_BYTES = 4
 _CHECK_CHUNK_BYTES = 1 << 20
+_FRAME_PIECE_BYTES = 4 << 20
 _GZIP_ERRORS = (gzip.BadGzipFile, EOFError, zlib.error)
 DAMAGED_HISTORY_LINK = "docs/troubleshooting.md#a-store-is-damaged-or-too-old"
 _LOG_MARK_REGEX = re.compile(r"(\d+)-(\d+)")
@@ -371,7 +372,10 @@ def read_frames(read: Callable[[int], bytes]) -> Iterator[bytes]:
         CorruptDataError: the data ends in the middle of a frame.
     """
     while head := read(FRAME_LENGTH_BYTES):
-        data = read(size := int.from_bytes(head))
+        size = int.from_bytes(head)
+        # A damaged length must not reserve gigabytes.
+        pieces = (read(min(size - start, _FRAME_PIECE_BYTES)) for start in range(0, size, _FRAME_PIECE_BYTES))
+        data = b"".join(pieces)
         if len(data) != size or len(head) != FRAME_LENGTH_BYTES:
             raise CorruptDataError("the file is cut")
         yield data

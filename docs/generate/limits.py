@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from cluster.agents.changes.files import PAGE_FILE_BYTES_MAX
 from cluster.agents.evidence.policy.conclusions import SLOW_CHECK_SECONDS
 from cluster.agents.evidence.reporting import REPORT_BYTES_MAX
+from cluster.agents.forges.policy.markup_budget import SOURCE_CHARS_MAX
 from cluster.agents.git.outgoing import SCANNED_FILE_BYTES_MAX
 from cluster.agents.plans.reading import MARKDOWN_LINES_MAX, PLAN_BYTES_MAX
 from cluster.agents.policy.applications.variables import PORTS_PER_WORKSPACE
@@ -21,14 +22,20 @@ from cluster.agents.workspace.gate import UNSQUASHED_COMMITS_MAX
 from cluster.agents.workspace.gate_hooks import HOOK_TIMEOUT_SECONDS
 from cluster.agents.workspace.prepared import CACHED_SETUP_RESULTS_MAX
 from cluster.agents.workspace.workspace import SETUP_TIMEOUT_SECONDS
+from cluster.chaos.plan import CALLERS_MAX, FAULTS_MAX
+from cluster.chaos.run_file import JUDGED_BYTES_MAX
 from cluster.http.request import ListenerLimits
 from cluster.local_cluster.resources import FREE_DISK_BYTES_MIN
+from cluster.runtime.paths import USER_FILE_BYTES_MAX
+from cluster.storage.backup import CONTENTS_BYTES_MAX
 from docs.generate.markdown import render_page, render_table
 from swoosh import limits
+from swoosh.client.transport import RESPONSE_BYTES_MAX
 from swoosh.regions.board.fields import LEASE_MS_MAX, TASK_ID_CHARS_MAX
 from swoosh.regions.board.retries import FREE_RETRIES_MAX
 from swoosh.regions.board.returns import FREE_LOST_LEASES_MAX
 from swoosh.status.task_waits import REVIEWS_WITHOUT_VERDICT_MAX
+from swoosh.yaml_text import YAML_DEPTH_MAX, YAML_VALUES_MAX
 
 _INTRODUCTION = """\
 # Limits
@@ -54,6 +61,9 @@ leaves out the limits below.
 
 A project may have `TASKS_MAX` unfinished tasks. Further tasks are refused until some are finished. Finished tasks do
 not count, nor do tasks that a caller has completed through WHOOSH's routes.
+
+If two phases of a plan have more than about 30 tasks each, the last three of every 700 tasks of the first phase wait
+for the others, and the second phase waits for those three. If you drop all three, it can begin.
 
 A subtask is an ordinary task that its parent waits for. A task can wait for at most `DEPENDENCIES_MAX` others. If it
 has more direct subtasks, it waits only for the last ones, and SWOOSH says so when it reads the plan. A Markdown
@@ -92,6 +102,7 @@ _BYTES = {"GiB": 1 << 30, "MiB": 1 << 20, "MB": 10**6, "bytes": 1}
 _AGENT_LIMITS = (
     ("size of a plan file, or of all files of a plan folder", PLAN_BYTES_MAX, _BYTES),
     ("lines of a plan in Markdown", MARKDOWN_LINES_MAX, _COUNT),
+    ("characters of an outside contributor's text that are read", SOURCE_CHARS_MAX, _COUNT),
     ("characters of a task's id", TASK_ID_CHARS_MAX, _COUNT),
     ("corrections of an invalid plan before the planner's attempt fails", CORRECTION_RUNS_MAX, _COUNT),
     ("longest lease on a task", LEASE_MS_MAX // 1_000, _SECONDS),
@@ -128,13 +139,25 @@ _HTTP_LIMITS = (
     ("open connections of a node", _LISTENER.connections, _COUNT),
     ("event streams among them", _LISTENER.watchers, _COUNT),
 )
+_FILE_LIMITS = (
+    ("size of a file with settings, inputs or a chaos plan", USER_FILE_BYTES_MAX, _BYTES),
+    ("levels of nesting in YAML", YAML_DEPTH_MAX, _COUNT),
+    ("values in YAML, with those that aliases repeat", YAML_VALUES_MAX, _COUNT),
+    ("`callers` of a chaos plan, and its `crowd`", CALLERS_MAX, _COUNT),
+    ("faults of a chaos plan", FAULTS_MAX, _COUNT),
+    ("unpacked history and records in the ZIP file of a chaos run", JUDGED_BYTES_MAX, _BYTES),
+    ("size of a backup's table of contents", CONTENTS_BYTES_MAX, _BYTES),
+    ("size of a response that the Python client reads", RESPONSE_BYTES_MAX, _BYTES),
+)
 
 
 def render_limits_page() -> str:
-    """List the limits of coding agents, of HTTP connections, and of nodes."""
+    """List the limits of coding agents, of HTTP connections, of files, and of nodes."""
     agents = _render_limits_table(_AGENT_LIMITS)
     http = _render_limits_table(_HTTP_LIMITS)
-    return render_page(_INTRODUCTION, agents, "## HTTP connections\n", http, _NODES, *_render_node_limits())
+    files = _render_limits_table(_FILE_LIMITS)
+    sections = ("## HTTP connections\n", http, "## Files and responses\n", files)
+    return render_page(_INTRODUCTION, agents, *sections, _NODES, *_render_node_limits())
 
 
 def _render_limits_table(rows: Iterable[tuple[str, float, dict[str, int]]]) -> str:

@@ -400,7 +400,10 @@ async def _resolves_earlier_attempt_outcomes[A: ShimResponse](path: str, heard: 
         return heard.error_code in CONCLUSIVE_REFUSAL_CODES
     if path != "/transitions":
         return True
-    lines = msgspec.json.Decoder(dict[str, Any]).decode_lines(await heard.answer.read())
+    try:
+        lines = msgspec.json.Decoder(dict[str, Any]).decode_lines(await heard.answer.read())
+    except DECODE_OR_DEPTH_ERRORS:
+        return False
     items = [item for line in lines for item in line.get("outcomes", [line])]
     return all(item.get("success") or item.get("code") in CONCLUSIVE_REFUSAL_CODES for item in items)
 

@@ -28,6 +28,8 @@ from swoosh.errors import PicklableError
 if TYPE_CHECKING:
     import aiohttp
 
+RESPONSE_BYTES_MAX = 1 << 30
+"""Limits a response after unpacking. The state of a project with a full board of the longest texts is smaller."""
 CONNECT_TIMEOUT_SECONDS = 2.0
 CONNECTIONS_PER_SERVER = 100
 """There is no limit for all servers together, since the requests at a silent one would use it up."""
@@ -333,7 +335,7 @@ class HttpTransport:
                     return build_http_reply(
                         next(each for each in answer.history if each.status in _REDIRECT_TO_GET_STATUSES), b""
                     )
-                return build_http_reply(answer, await answer.read())
+                return build_http_reply(answer, await _read_body(url, answer))
 
     async def lines(self, url: str, *, headers: Mapping[str, str], idle: float) -> AsyncIterator[bytes]:
         import aiohttp
@@ -349,7 +351,7 @@ class HttpTransport:
                 _raise_if_proxy_refused(url, answer, proxy)
                 is_stream = answer.content_type == "text/event-stream" or names_node(answer.headers)
                 if answer.status != 200 or not is_stream:
-                    raise StreamRefused(url, build_http_reply(answer, await answer.read()))
+                    raise StreamRefused(url, build_http_reply(answer, await _read_body(url, answer)))
                 if cluster_id and answer.headers.get(CLUSTER_HEADER, cluster_id) != cluster_id:
                     raise StreamRefused(url, build_http_reply(answer, b""))
                 async for line in answer.content:
@@ -457,3 +459,15 @@ class ProxyUpstream:
     async def close(self) -> None:
         """Release the connections."""
         await self._sessions.aclose()
+
+
+async def _read_body(url: str, answer: aiohttp.ClientResponse) -> bytes:
+    pieces = []
+    size = 0
+    while piece := await answer.content.readany():
+        pieces.append(piece)
+        size += len(piece)
+        if size > RESPONSE_BYTES_MAX:
+            server = format_server_address(url)
+            raise ResponseLost(f"the response of {server} has more than {RESPONSE_BYTES_MAX:,} bytes; ask for less")
+    return b"".join(pieces)

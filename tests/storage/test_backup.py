@@ -176,3 +176,13 @@ def test_a_second_bootstrap_prunes_only_its_own_backups(tmp_path, is_from_earlie
     assert {path.name for path in tmp_path.glob("*.gz")} == {"swoosh-a-9.tar.gz", "swoosh-a-222-20.tar.gz"}
     save("111", 10)
     assert {path.name for path in tmp_path.glob("*.gz")} == {"swoosh-a-10.tar.gz", "swoosh-a-222-20.tar.gz"}
+
+
+@pytest.mark.parametrize("kind", [tarfile.REGTYPE, tarfile.GNUTYPE_LONGNAME, tarfile.XHDTYPE])
+def test_a_huge_table_of_contents_or_header_is_refused_unread(tmp_path: Path, kind: bytes) -> None:
+    member = tarfile.TarInfo(backup.CONTENTS_FILE_NAME)
+    member.type = kind
+    member.size = 1 << 32
+    (tmp_path / "huge").write_bytes(gzip.compress(member.tobuf(tarfile.GNU_FORMAT)))
+    with pytest.raises(CorruptDataError, match=r"has more than 64 MiB|a header is longer"):
+        backup.read_backup_table_of_contents(tmp_path / "huge")

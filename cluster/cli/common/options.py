@@ -7,6 +7,7 @@ from typing import Any
 import click
 
 from cluster.cli.common.messages import exit_with_error
+from cluster.runtime.paths import read_user_bytes
 from swoosh import text as text_file
 
 EXISTING_FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
@@ -25,7 +26,7 @@ def read_user_file(path: Path) -> str:
         click.BadParameter: The file cannot be read, or is not text.
     """
     try:
-        return text_file.decode_text_file(path.read_bytes())
+        return text_file.decode_text_file(read_user_bytes(path))
     except (OSError, ValueError) as error:
         raise click.BadParameter(f"{path}: {text_file.describe_read_error(error)}") from None
 
