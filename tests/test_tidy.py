@@ -279,6 +279,7 @@ PLACES = (
             "cluster/agents/forges/tracking.py",
             "cluster/node/indexes.py",
             "cluster/node/look_back.py",
+            "cluster/from_whoosh/commands/golden.py",
         ),
         advice="one loop owns the state, so nothing needs a lock; if this one guards none of it, list its file here",
     ),

@@ -44,7 +44,8 @@ def parse_json_object(body: bytes, *, allows_repeats: bool = True) -> dict[str, 
         raise Malformed(f"the body cannot be read: {str(error)[:120]}") from None
     if not isinstance(document, dict):
         raise Malformed(f"a JSON object is needed, got {type(document).__name__}")
-    if _measure_nesting_depth(document) > DEPTH_MAX:
+    may_be_deep = body.count(b"{") + body.count(b"[") >= DEPTH_MAX
+    if may_be_deep and _measure_nesting_depth(document) > DEPTH_MAX:
         raise Malformed(f"the body is nested deeper than {DEPTH_MAX}", Code.TOO_LARGE)
     return document
 
@@ -56,7 +57,7 @@ def _measure_nesting_depth(document: object) -> int:
         depth += 1
         if depth > DEPTH_MAX:
             break
-        containers = [each for each in level if isinstance(each, dict | list)]
+        containers = [each for each in level if each and isinstance(each, (dict, list))]
         level = [one for each in containers for one in (each.values() if isinstance(each, dict) else each)]
     return depth
 

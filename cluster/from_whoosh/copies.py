@@ -41,10 +41,12 @@ class MirroredRequest(NamedTuple):
         return self.method not in responses.READ_METHODS and not self.path.startswith("/api/v1/agents/")
 
 
-def translate_request_to_event(mirrored: MirroredRequest, whoosh: WhooshSettings) -> MirroredEvent | None:
+def translate_request_to_event(
+    mirrored: MirroredRequest, whoosh: WhooshSettings, parsed: dict[str, Any] | None = None
+) -> MirroredEvent | None:
     """Translate the copy of a request to WHOOSH into an event for a shadow project.
 
-    Return None if SWOOSH would ignore such a request.
+    Return None if SWOOSH would ignore such a request. ``parsed`` is its body, if the caller has parsed that.
 
     Raises:
         Malformed: No transition corresponds to the request. The message gives the reason.
@@ -53,7 +55,7 @@ def translate_request_to_event(mirrored: MirroredRequest, whoosh: WhooshSettings
     for pattern, read in _EVENT_BUILDERS_BY_PATH:
         path_match = re.fullmatch(pattern, path)
         if path_match is not None and mirrored.method == "POST":
-            fields = lenient.parse_json_object(mirrored.body)
+            fields = lenient.parse_json_object(mirrored.body) if parsed is None else parsed
             event = read(
                 whoosh, mirrored.at_ms, unquote(path_match["id"]) if "id" in path_match.groupdict() else "", fields
             )

@@ -41,11 +41,13 @@ def predict_refusal(request: web.Request, route: str, body: bytes) -> str | None
         largest = limits.WHOOSH_BODY_BYTES_MAX if node.chart.keeps_reports else limits.BODY_BYTES_MAX
         if route != WEBHOOK_ROUTE and len(body) > largest:
             raise Malformed(f"the body has more than {largest} bytes")
+        fields = None
         if request.method == "POST" and route != WEBHOOK_ROUTE:
-            _check_body_can_be_kept(node, route, lenient.parse_json_object(body, allows_repeats=False))
+            fields = lenient.parse_json_object(body, allows_repeats=False)
+            _check_body_can_be_kept(node, route, fields)
         copy = MirroredRequest(node.signer.now_ms, request.method, request.rel_url.raw_path_qs, body)
         if copy.may_change_projects and not route.endswith("/review"):
-            translate_request_to_event(copy, node.config.whoosh)
+            translate_request_to_event(copy, node.config.whoosh, fields)
     except Malformed as error:
         return f"{error.reason}; {_REQUEST_ADVICE}"
     return None

@@ -51,6 +51,7 @@ from swoosh.regions.license import is_license_active
 from swoosh.state import Project, ProjectRegions
 from swoosh.wal import WalRecord
 
+_QUICKLY_PARSED_BYTES = 64 * 1024
 IS_LATE_KEY = web.ResponseKey("is_late", bool)
 """Marks the response to a late request, which has changed nothing whatever its status."""
 IS_APPLIED_KEY = web.ResponseKey("is_applied", bool)
@@ -153,11 +154,17 @@ async def read_whoosh_request(request: web.Request) -> WhooshRequest:
     caller = get_whoosh_caller(request)
     if request.app[NODE_APP_KEY].chart.keeps_reports:
         body = await read_body(request, limits.WHOOSH_BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
-        document = lenient.parse_json_object(body, allows_repeats=False)
+        document = await parse_json_body(request, body, allows_repeats=False)
     else:  # nodes of 0.14.0 may still serve
         body = await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
-        document = lenient.parse_json_object(body)
+        document = await parse_json_body(request, body)
     return WhooshRequest(caller, WHOOSH_PRINCIPAL_PREFIX + caller.name, body, document)
+
+
+async def parse_json_body(request: web.Request, body: bytes, *, allows_repeats: bool = True) -> dict[str, Any]:
+    """Parse a body as ``lenient.parse_json_object`` does, and a long one beside the event loop."""
+    parse = partial(lenient.parse_json_object, body, allows_repeats=allows_repeats)
+    return parse() if len(body) <= _QUICKLY_PARSED_BYTES else await request.app[NODE_APP_KEY].compute(parse)
 
 
 async def read_agent_request(request: web.Request, named: str = "") -> WhooshRequest:

@@ -125,7 +125,7 @@ async def post_webhook(request: web.Request) -> web.Response:
     await read_and_verify_webhook(request, name, keep if is_about_issue else lambda _: None)
     if not is_about_issue:
         return responses.build_ignored_response("only events about issues change anything")
-    fields = lenient.parse_json_object(bytes(body))
+    fields = await adapter.parse_json_body(request, bytes(body))
     call = WhooshRequest(
         BearerCaller(name, frozenset({"service"})), WHOOSH_PRINCIPAL_PREFIX + name, bytes(body), fields
     )
