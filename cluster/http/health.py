@@ -13,6 +13,7 @@ from aiohttp import web
 
 from cluster.http import responses
 from cluster.http.authorisation import requires
+from cluster.http.indexing import INDEX_BUILDER
 from cluster.http.project_status import STATUS_READER, build_project_status_fields
 from cluster.http.request import (
     NODE_APP_KEY,
@@ -380,6 +381,8 @@ async def get_readiness_probe(request: web.Request) -> web.Response:
     if "max_lag" in request.query and lag > parse_int_parameter(request, "max_lag", 0):
         return responses.build_health_probe_response(False, f"{lag} entries behind")
     problem = _find_probe_problem(request)
+    if problem is None and request.app[INDEX_BUILDER].delays_readiness:
+        problem = "this node is building its indexes"
     return responses.build_health_probe_response(problem is None, problem or "ready")
 
 

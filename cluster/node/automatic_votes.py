@@ -124,7 +124,7 @@ class AutomaticCouncilVoter:
             _log.info("vote not counted", project=project_id, election=motion_poll.election, reasons=tally.reasons)
 
     def _get_forming_council(self, project_id: str) -> Council | None:
-        project = self._machine.read_outline(project_id)
+        project = self._machine.read_outline(project_id) if self._machine.is_electing_council(project_id) else None
         if project is None or not isinstance(project.regions, ProjectRegions):
             return None
         council = project.regions.council

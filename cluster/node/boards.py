@@ -191,13 +191,17 @@ class BoardProjectTracker:
 
         The scan covers the projects that existed at the first call.
         """
+        for _ in range(PROJECTS_PER_SCAN_MAX):
+            if self.is_scan_complete:
+                return
+            self.scan_next_project(machine)
+            yield
+
+    def scan_next_project(self, machine: Machine) -> None:
+        """Check one more project for a board, if any is left. The one with the last id comes first."""
         if self._unexamined is None:
             self._unexamined = machine.project_ids()
-        for _ in range(PROJECTS_PER_SCAN_MAX):
-            if not self._unexamined:
-                return
-            project = machine.read_outline(self._unexamined.pop())
-            if project and _has_board(project) and project.id not in self._names:
-                self._names[project.id] = None
-                self._names.move_to_end(project.id, last=False)
-            yield
+        project = machine.read_outline(self._unexamined.pop()) if self._unexamined else None
+        if project and _has_board(project) and project.id not in self._names:
+            self._names[project.id] = None
+            self._names.move_to_end(project.id, last=False)

@@ -1,9 +1,9 @@
 """Keeps indexes over all projects, so that the cost of a query depends on its result and not on the cluster's size.
 
 The indexes are derived from the committed state, and kept only in memory. Applying a log entry merely notes which
-projects have changed, and the next reader brings the index up to date. So an index costs nothing on a node that has no
-readers, and only the first reader after a start waits for all projects to be read. An index must not load
-projects, or hold on to one that has left the state machine's cache.
+projects have changed, and the next reader brings the index up to date. After a start, and after many changes,
+cluster/http/indexing.py does that first. An index must not load projects, or hold on to one that has left the state
+machine's cache.
 """
 
 import asyncio
@@ -43,14 +43,29 @@ class LazyProjectIndex(ABC):
         """Update the index with everything that was applied before this call. Other requests are served in between."""
         async with self._lock:
             for number, project_id in enumerate(sorted(self._changed - {CLUSTER, DEFAULT_PROJECT}), 1):
-                self._changed.remove(project_id)
-                try:
-                    await self._reindex_project(project_id)
-                except asyncio.CancelledError:  # the caller has disconnected, so the next one does it
-                    self._changed.add(project_id)
-                    raise
+                await self._reindex_changed_project(project_id)
                 if number % PROJECTS_BETWEEN_PAUSES == 0:
                     await self._clock.sleep(0)
+
+    @property
+    def changed_count(self) -> int:
+        """Return how many projects the next reader would have to index."""
+        return len(self._changed)
+
+    async def reindex_if_changed(self, project_id: str) -> None:
+        """Update the index for one project."""
+        if project_id in self._changed and project_id not in (CLUSTER, DEFAULT_PROJECT):
+            async with self._lock:
+                if project_id in self._changed:
+                    await self._reindex_changed_project(project_id)
+
+    async def _reindex_changed_project(self, project_id: str) -> None:
+        self._changed.remove(project_id)
+        try:
+            await self._reindex_project(project_id)
+        except asyncio.CancelledError:  # the caller has disconnected, so the next one does it
+            self._changed.add(project_id)
+            raise
 
     @abstractmethod
     async def _reindex_project(self, project_id: str) -> None:

@@ -239,8 +239,10 @@ def _list_stored_tasks(chart: Chart, outline: ProjectOutline) -> Generator[None,
     keys = {status: list[TaskKey]() for status in _LISTS}
     removed = regions.results.removed
     for location in TaskLocation:
-        takes_claims = _are_tasks_claimable(chart, outline, location)
+        takes_claims = None
         for name, task in location.get_tasks(regions).entries():
+            if takes_claims is None:
+                takes_claims = _are_tasks_claimable(chart, outline, location)
             if _is_task_removed(task):
                 removed += 1
             else:

@@ -18,7 +18,7 @@ import math
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
-from itertools import islice
+from itertools import count
 from typing import Any, NamedTuple
 
 import msgspec
@@ -27,6 +27,7 @@ import structlog
 from cluster.common.received_text import sanitize_text
 from cluster.network.outbound import OutboundBlocked, OutboundCall, OutboundClient, RemoteSystemBusy, UnreachableError
 from cluster.providers.agent_discovery import AgentDiscovery
+from cluster.providers.offer_queue import Offer, OfferQueue, Recipient
 from cluster.providers.provider import LeaderTermContext, is_due_for_renewal
 from cluster.providers.role_profiles import RoleProfile, resolve_role_profile
 from cluster.providers.task_pool import ProviderTaskPool
@@ -40,7 +41,7 @@ from cluster.providers.whoosh_settings import (
 )
 from cluster.runtime.exits import Redactor
 from cluster.runtime.randomness import Entropy
-from cluster.security.permissions import compute_key_scope
+from cluster.security.permissions import ALL_PROJECTS, compute_key_scope
 from swoosh import limits, quorum
 from swoosh.facts import StoredFact
 from swoosh.hlc import HLC, format_timestamp
@@ -53,11 +54,11 @@ from swoosh.state import Identity, ProjectOutline, ProjectRegions
 
 POLL_SECONDS = 0.25
 PROJECTS_BETWEEN_PAUSES = 16
+OFFERS_BETWEEN_PAUSES = 8
 TIMEOUT_SECONDS = 5.0
 OFFERS_PER_POLL, RENEWALS_PER_POLL = 32, 16
 """At most this many requests start in each poll. With the timeout, this also bounds the number of open requests. A
 shared limit on open requests would let agents that hang use it up."""
-OPEN_REQUESTS_PER_AGENT_MAX = 16
 HEALTH_CHECKS_PER_LIFETIME = 20
 """Sets how often an agent's health is checked: the interval is the lifetime of the agent's fact divided by this number.
 
@@ -70,16 +71,6 @@ HEALTH_PATHS = ("/health", "/api/health")
 
 _JSON_HEADERS = {"Content-Type": "application/json", "Accept": "application/json"}
 _log = structlog.get_logger(__name__)
-
-
-class RecurringAgentRequest(NamedTuple):
-    """Describes a recurring request from the leader to an agent.
-
-    ``run`` sends the request, and returns the seconds until it is due again.
-    """
-
-    agent: str
-    run: Callable[[], Awaitable[float]]
 
 
 class FormingCouncil(NamedTuple):
@@ -123,6 +114,13 @@ class AgentInviter:
         self._watched = ProjectWatchlist()
         self._previous_facts: MerkleMap[StoredFact] = MerkleMap()
         self._agent_facts: dict[str, StoredFact] = {}
+        self._live_agents: list[StoredFact] = []
+        self._live_until_ms = 0.0
+        self._identities: object = None
+        self._discovered: list[str] = []
+        self._offers = OfferQueue()
+        self._offer_numbers = count()
+        self._last_offer: tuple[dict[str, Any], bytes] | None = None
         self._errors: dict[str, str] = {}
         """The error of the last request, for each agent that could not be reached."""
         self._expired_elections: dict[str, int] = {}
@@ -159,79 +157,84 @@ class AgentInviter:
     async def _start_due_requests(
         self, leadership: LeaderTermContext, pool: ProviderTaskPool, discovered: list[str]
     ) -> None:
-        live_agents = self._list_live_agents(leadership)
-        renewals = dict(self._plan_agent_health_checks(leadership, live_agents))
-        offers = dict[str, RecurringAgentRequest]()
-        endpoints: dict[str, str] = {}
+        if self._update_live_agents(leadership) or discovered != self._discovered:
+            self._discovered = list(discovered)
+            endpoints = _merge_endpoints(self._live_agents, discovered)
+            self._offers.set_recipients(_describe_recipients(endpoints, leadership.registry.cluster.identities.entries))
         for number, project_id in enumerate(self._watched.select_projects_for_pass(), 1):
-            forming = self._find_council_to_fill(leadership, project_id)
-            if forming is not None and not (live_agents or discovered):
-                self._watched.mark_idle(project_id)  # there is nobody to ask
-            elif forming is not None:
-                endpoints = endpoints or _merge_endpoints(live_agents, discovered)
-                offers.update(
-                    self._plan_role_offers(forming, endpoints, leadership.registry.cluster.identities.entries)
-                )
+            if forming := self._find_council_to_fill(leadership, project_id):
+                self._offers.open_election(project_id, forming.election_number)
+            else:
+                self._offers.close_election(project_id)
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await leadership.clock.sleep(0)  # let callers go first
-        # Keep an error only as long as a later request to that agent can clear it.
-        contacted = {fact.subject for fact in live_agents} | endpoints.keys()
-        self._errors = {agent: error for agent, error in self._errors.items() if agent in contacted}
-        pool.forget_tasks_except(renewals.keys() | offers.keys())
-        _start_requests(pool, renewals, RENEWALS_PER_POLL)
-        _start_requests(pool, offers, OFFERS_PER_POLL)
+        if self._errors:  # keep an error only as long as a later request to that agent can clear it
+            contacted = _merge_endpoints(self._live_agents, discovered if self._offers else [])
+            self._errors = {agent: error for agent, error in self._errors.items() if agent in contacted}
+        renewals = dict(self._plan_agent_health_checks(leadership))
+        pool.forget_tasks_except(renewals)
+        for name in pool.select_due_tasks(renewals)[:RENEWALS_PER_POLL]:
+            pool.start_if_due(name, renewals[name])
+        for number, offer in enumerate(self._offers.take_due(leadership.clock.monotonic(), OFFERS_PER_POLL), 1):
+            pool.start_if_due(f"offer {next(self._offer_numbers)}", partial(self._send_offer, leadership, offer))
+            if number % OFFERS_BETWEEN_PAUSES == 0:
+                await leadership.clock.sleep(0)
+        self._last_offer = None  # the policy for secrets may change
 
-    def _list_live_agents(self, leadership: LeaderTermContext) -> list[StoredFact]:
-        """Return the unexpired facts of registered agents that have reported an address, sorted by principal."""
-        facts = leadership.registry.facts.entries
+    def _update_live_agents(self, leadership: LeaderTermContext) -> bool:
+        """List the unexpired facts of agents that have reported an address. Return False if nothing has changed."""
         registry = leadership.registry
+        facts = registry.facts.entries
+        now_ms = leadership.now_ms
+        has_changed = registry.cluster.identities is not self._identities or now_ms >= self._live_until_ms
         for key, fact in facts.iter_changes_since(self._previous_facts):
             if fact is None:
-                self._agent_facts.pop(key, None)
+                has_changed |= self._agent_facts.pop(key, None) is not None
             elif fact.kind == "agent":
+                has_changed = True
                 self._agent_facts[key] = fact
         self._previous_facts = facts
+        self._identities = registry.cluster.identities
+        if not has_changed:
+            return False
         identities = registry.cluster.identities.entries
-        now_ms = leadership.now_ms
         live = []
         for fact in self._agent_facts.values():
             identity = identities.get(fact.subject)
             is_live = now_ms < fact.expires_at and registry.get_newest_fact("agent", fact.subject) is not None
             if is_live and fact.body.get("endpoint") and (identity is None or not identity.revoked):
                 live.append(fact)
-        return sorted(live, key=lambda fact: fact.subject)
+        self._live_agents = sorted(live, key=lambda fact: fact.subject)
+        self._live_until_ms = min((fact.expires_at for fact in live), default=math.inf)
+        return True
 
     def _plan_agent_health_checks(
-        self, leadership: LeaderTermContext, live_agents: list[StoredFact]
-    ) -> Iterator[tuple[str, RecurringAgentRequest]]:
+        self, leadership: LeaderTermContext
+    ) -> Iterator[tuple[str, Callable[[], Awaitable[float]]]]:
         """Yield a health check for each agent whose fact expires soon, paired with the check's name in the task pool.
 
         Agents that have a key of their own are left out, because they renew their facts themselves.
         """
-        for fact in live_agents:
-            if fact.subject.startswith(WHOOSH_PRINCIPAL_PREFIX) and is_due_for_renewal(fact, leadership.now_ms):
-                yield (
-                    f"health of {fact.subject}",
-                    RecurringAgentRequest(
-                        fact.subject, partial(self._renew_fact_if_agent_healthy, leadership, fact.subject)
-                    ),
-                )
+        now_ms = leadership.now_ms
+        for fact in self._live_agents:
+            if fact.subject.startswith(WHOOSH_PRINCIPAL_PREFIX) and is_due_for_renewal(fact, now_ms):
+                yield f"health of {fact.subject}", partial(self._renew_fact_if_agent_healthy, leadership, fact.subject)
 
     def _find_council_to_fill(self, leadership: LeaderTermContext, project_id: str) -> FormingCouncil | None:
         """Return the project's council if agents should be invited to it now, and otherwise None.
 
-        A project that is not forming a council is not checked again until it changes.
+        A project that is not forming a council is not checked again until it changes, and any other only now and then.
         """
         forming = find_forming_council(leadership, project_id)
         if forming is None:
             self._watched.drop(project_id)
             self._expired_elections.pop(project_id, None)
-        elif forming.roles and forming.is_past_deadline(leadership.now_ms):
+            return None
+        self._watched.mark_idle(project_id)
+        if forming.roles and forming.is_past_deadline(leadership.now_ms):
             self._log_missed_deadline(forming)
-            self._watched.mark_idle(project_id)
-        elif forming.roles:
-            return forming
-        return None
+            return None
+        return forming if forming.roles else None
 
     def _log_missed_deadline(self, forming: FormingCouncil) -> None:
         project_id = forming.project.id
@@ -241,29 +244,25 @@ class AgentInviter:
             fields = {"project": project_id, "election": election, "open_roles": forming.roles}
             _log.warning("the time to form a council is over, and nobody is asked any more", **fields)
 
-    def _plan_role_offers(
-        self, forming: FormingCouncil, endpoints: Mapping[str, str], identities: Mapping[str, Identity]
-    ) -> Iterator[tuple[str, RecurringAgentRequest]]:
-        """Yield, for each agent in ``endpoints``, a request that offers the agent the council's open roles.
-
-        Each request is paired with its name in the task pool.
-
-        The name contains the project, election, agent and endpoint, so a change of any of them causes a new offer at
-        once.
-        """
-        for agent, endpoint in endpoints.items():
-            if (identity := identities.get(agent)) and forming.project.id not in compute_key_scope(identity):
-                continue  # an offer quotes the brief
-            name = f"{forming.project.id} {forming.election_number} {agent} {endpoint}"
-            yield name, RecurringAgentRequest(agent, partial(self._send_offer, forming, agent, endpoint))
-
     # --- sending requests ---------------------------------------------------------------------------------------------
 
-    async def _send_offer(self, forming: FormingCouncil, agent: str, endpoint: str) -> float:
-        """Send an agent the offer to join a council. Return the seconds until the offer is repeated."""
-        offer, _ = self._redact(build_council_offer(forming, self._whoosh.profiles))
-        await self._send_request(agent, "POST", endpoint, [OPPORTUNITY], msgspec.json.encode(offer), forming.project.id)
-        return self._whoosh.rebroadcast_seconds
+    async def _send_offer(self, leadership: LeaderTermContext, offer: Offer) -> float:
+        """Send an agent the offer to join a council, if that still has open roles. The queue repeats it."""
+        project_id = offer.election.project
+        agent, endpoint = offer.recipient.agent, offer.recipient.endpoint
+        if forming := self._find_council_to_fill(leadership, project_id):
+            await self._send_request(agent, "POST", endpoint, [OPPORTUNITY], self._encode_offer(forming), project_id)
+        else:
+            self._offers.close_election(project_id)
+        self._offers.finish(offer, leadership.clock.monotonic() + self._whoosh.rebroadcast_seconds)
+        return math.inf
+
+    def _encode_offer(self, forming: FormingCouncil) -> bytes:
+        """Most offers are the same as the last one, and the search for secrets in a long brief takes a while."""
+        offer = build_council_offer(forming, self._whoosh.profiles)
+        if self._last_offer is None or self._last_offer[0] != offer:
+            self._last_offer = offer, msgspec.json.encode(self._redact(offer)[0])
+        return self._last_offer[1]
 
     async def _renew_fact_if_agent_healthy(self, leadership: LeaderTermContext, agent: str) -> float:
         """Check an agent's health, and renew its fact if it responds. Return the seconds until the next check."""
@@ -333,19 +332,9 @@ def _merge_endpoints(registered: list[StoredFact], discovered: list[str]) -> dic
     return endpoints | {endpoint: endpoint for endpoint in discovered if endpoint not in registered_urls}
 
 
-def _start_requests(pool: ProviderTaskPool, requests: Mapping[str, RecurringAgentRequest], limit: int) -> None:
-    """Start up to ``limit`` of the requests that are due. Skip agents that have too many open requests."""
-    open_counts = Counter(requests[name].agent for name in pool.running if name in requests)
-    for name in islice(
-        (
-            name
-            for name in pool.select_due_tasks(requests)
-            if open_counts[requests[name].agent] < OPEN_REQUESTS_PER_AGENT_MAX
-        ),
-        limit,
-    ):
-        open_counts[requests[name].agent] += 1
-        pool.start_if_due(name, requests[name].run)
+def _describe_recipients(endpoints: Mapping[str, str], identities: Mapping[str, Identity]) -> dict[str, Recipient]:
+    scopes = {agent: compute_key_scope(identity) for agent in endpoints if (identity := identities.get(agent))}
+    return {agent: Recipient(agent, url, scopes.get(agent, ALL_PROJECTS)) for agent, url in endpoints.items()}
 
 
 def _summarize_errors(errors: Mapping[str, str]) -> str:
@@ -366,12 +355,13 @@ def find_forming_council(leadership: LeaderTermContext, project_id: str) -> Form
     Return None if there is no such council, if the council takes its work from the task board, or if its roles cannot
     be claimed now.
     """
-    project = leadership.machine.read_outline(project_id)
+    machine = leadership.machine
+    project = machine.read_outline(project_id) if machine.is_electing_council(project_id) else None
     regions = None if project is None else project.regions
     if project is None or not isinstance(regions, ProjectRegions):
         return None
     council = regions.council
-    gates = leadership.machine.chart.project.transitions[ROLE_CLAIMED_TRANSITION].gates
+    gates = machine.chart.project.transitions[ROLE_CLAIMED_TRANSITION].gates
     if council.phase != "ELECT" or council.formation is None or council.board:
         return None
     approval_poll = build_council_poll(

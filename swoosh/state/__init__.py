@@ -100,7 +100,14 @@ from swoosh.state.ingestion import ContentVersion, IngestionRegion
 from swoosh.state.license import LicenseRegion
 from swoosh.state.lifecycle import LifecycleRegion, MetaRegion
 from swoosh.state.members import ClusterMember, MemberChange, MembersRegion, NewMember
-from swoosh.state.outline import ProjectOutline, RowSource, TaskLocation, read_outline, select_stored_tasks
+from swoosh.state.outline import (
+    ProjectOutline,
+    RowSource,
+    TaskLocation,
+    read_outline,
+    read_stored_council,
+    select_stored_tasks,
+)
 from swoosh.state.pause import PauseRegion, RecoveryRegion
 from swoosh.state.policy import Policy, PolicyFinding
 from swoosh.state.project import (
@@ -319,5 +326,6 @@ __all__ = [
     "load_project_from_rows",
     "load_project_in_steps",
     "read_outline",
+    "read_stored_council",
     "select_stored_tasks",
 ]

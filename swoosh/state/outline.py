@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from swoosh.errors import CorruptDataError
 from swoosh.merkle import MerkleMap, _Node
+from swoosh.state.council import Council
 from swoosh.state.project import ADDED_REGIONS, Project, ProjectRegions, Regions
 from swoosh.state.rows import convert_decode_errors, decode_collection_entry, decode_head_row, decode_region
 from swoosh.state.structure import COLLECTION_VALUE_TYPES, REGION_TYPES
@@ -54,6 +55,8 @@ class RowSource(Protocol):
     """Reads stored projects row by row. The paths are those of rows.py."""
 
     def read_state_row(self, path: tuple[str, ...]) -> bytes | None: ...
+
+    def iterate_project_rows(self, project_id: str) -> Iterator[tuple[tuple[str, ...], bytes]]: ...
 
     def iterate_collection_rows(self, path: tuple[str, str, str]) -> Iterator[tuple[str, bytes]]: ...
 
@@ -137,21 +140,48 @@ class StoredCollection[V](MerkleMap[V]):
 def read_outline(source: RowSource, project_id: str) -> ProjectOutline:
     """Read the outline of an existing project. Raise CorruptDataError if a row is missing or damaged."""
     regions: dict[str, Any] = {}
+    first_rows, unread_from = _read_rows_before_entries(source, project_id)
     with convert_decode_errors(project_id):
         head = decode_head_row(source.read_state_row((project_id,)) or b"")
         for name in REGION_TYPES[ProjectRegions]:
-            if (data := source.read_state_row((project_id, name))) is not None:
-                regions[name] = decode_region((project_id, name), data)
+            path = (project_id, name)
+            if (data := first_rows.get(path) if path < unread_from else source.read_state_row(path)) is not None:
+                regions[name] = decode_region(path, data)
             elif name not in ADDED_REGIONS:
                 raise CorruptDataError(f"project {project_id} has lost the row of its region {name}")
     for name, collections in COLLECTION_VALUE_TYPES[ProjectRegions].items():
         for attribute in collections if name in regions else ():
+            if (project_id, name, attribute) < unread_from:
+                continue  # it is empty
             entries: MerkleMap[Any] = StoredCollection(source, (project_id, name, attribute))
             if (name, attribute) not in _TASK_COLLECTIONS:
                 entries = MerkleMap(dict(entries.entries()))
             regions[name] = replace(regions[name], **{attribute: entries})
     chains = (head.seq, head.wal_head, head.dr_head, head.ledger_digest)
     return Project(project_id, ProjectRegions(**regions), {}, head.state_hash, *chains)
+
+
+def _read_rows_before_entries(
+    source: RowSource, project_id: str
+) -> tuple[dict[tuple[str, ...], bytes], tuple[str, ...]]:
+    """Return the rows before the first collection that has entries, and the path from which on nothing is known.
+
+    One iteration costs far less than a lookup for each region, and a search in each collection.
+    """
+    rows: dict[tuple[str, ...], bytes] = {}
+    for path, data in source.iterate_project_rows(project_id):
+        if len(path) > len((project_id, "region")):
+            return rows, path[:-1]
+        rows[path] = data
+    return rows, (f"{project_id}\0",)
+
+
+def read_stored_council(source: RowSource, project_id: str) -> Council:
+    """Read only the council of an existing project. Raise CorruptDataError if its row is missing or damaged."""
+    path = (project_id, "council")
+    with convert_decode_errors(project_id):
+        council: Council = decode_region(path, source.read_state_row(path) or b"")
+    return council
 
 
 def select_stored_tasks(outline: ProjectOutline, selected: Mapping[TaskLocation, Mapping[str, Any]]) -> ProjectOutline:

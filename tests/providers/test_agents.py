@@ -19,10 +19,10 @@ from cluster.providers.agent_discovery import REFRESH_SECONDS, TIMEOUT_SECONDS
 from cluster.providers.agents import (
     HEALTH_CHECKS_PER_LIFETIME,
     OFFERS_PER_POLL,
-    OPEN_REQUESTS_PER_AGENT_MAX,
     POLL_SECONDS,
     AgentInviter,
 )
+from cluster.providers.offer_queue import OPEN_REQUESTS_PER_AGENT_MAX
 from cluster.providers.role_profiles import RoleProfile
 from cluster.providers.whoosh_settings import WhooshSettings, parse_base_url
 from cluster.runtime.randomness import SeededEntropy

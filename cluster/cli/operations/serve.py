@@ -33,6 +33,7 @@ from cluster.events.event import Event, EventKind, Operation
 from cluster.events.history import EventHistory
 from cluster.events.problems import NodeProblemCode
 from cluster.http.app import build_public_app
+from cluster.http.indexing import INDEX_BUILDER
 from cluster.http.members import MemberReportCollector
 from cluster.http.peer_app import build_peer_app
 from cluster.http.ports import ClosingProtocol, NodePorts
@@ -333,6 +334,7 @@ async def run_node(
         metrics.register_process_metrics()
         syncer.on_synced = metrics.record_sync_duration
         app = build_public_app(node, metrics, member_reports=member_reports, traces=traces, peers=peers)
+        _ = node.spawn(app[INDEX_BUILDER].run())
         await waiting_ports.aclose()  # only now, since a forwarded port ends at its first refused connection
         listener = await stack.enter_async_context(ports.serve_callers(app))
         await node.start()

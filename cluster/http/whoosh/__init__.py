@@ -14,6 +14,8 @@ from aiohttp import web
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import health
 from cluster.http.authorisation import requires
+from cluster.http.board import PROJECTS_WITH_BOARDS
+from cluster.http.indexing import INDEX_BUILDER, IndexBuilder
 from cluster.http.whoosh import (
     agents,
     arrival,
@@ -41,6 +43,8 @@ def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
     """
     app[reading.PROJECT_INDEX] = ProjectIndex(node.machine, node.clock)
     app[tasks.TASK_STATUS_INDEX] = TaskStatusIndex(node.machine, node.clock)
+    indexes = (app[reading.PROJECT_INDEX], app[tasks.TASK_STATUS_INDEX])
+    app[INDEX_BUILDER] = IndexBuilder(node, indexes, app[PROJECTS_WITH_BOARDS])
     app[webhooks.ISSUE_LOCKS] = WeakValueDictionary()
     app[webhooks.TEXT_FILTER_LOCK] = asyncio.Lock()
     app[ingest.SOURCE_LOCKS] = WeakValueDictionary()
@@ -48,7 +52,7 @@ def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
     app[stated_times.SENDER_CLOCKS] = stated_times.SenderClocks()
     app[arrival.FREEZE_DETECTOR] = arrival.FreezeDetector(node.clock)
     app.cleanup_ctx.append(arrival.run_freeze_detector)
-    node.on_applied += [app[reading.PROJECT_INDEX].on_applied, app[tasks.TASK_STATUS_INDEX].on_applied]
+    node.on_applied += [each.on_applied for each in indexes]
 
 
 def add_whoosh_routes(app: web.Application) -> None:

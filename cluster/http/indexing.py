@@ -1,0 +1,70 @@
+"""Builds a node's indexes over all projects in the background, so that no caller has to wait for them.
+
+Most of the work is reading each project from the store, so one pass serves all indexes. A caller that comes before its
+end builds the rest itself.
+"""
+
+from collections.abc import Sequence
+
+from aiohttp import web
+
+from cluster.node.boards import BoardProjectTracker
+from cluster.node.indexes import LazyProjectIndex
+from cluster.node.node import Node
+from cluster.runtime.clock import compute_seconds_to_next_multiple
+
+CATCH_UP_POLL_SECONDS = 0.05
+READINESS_DELAY_SECONDS_MAX = 4.5
+"""The readiness probe waits this long for the first pass. After that, a slow first answer is better than none."""
+FEW_PROJECTS = 200
+"""A caller hardly notices reading so many, so they neither delay readiness nor start another pass."""
+CHECK_SECONDS = 5.0
+PROJECTS_BETWEEN_PAUSES = 24
+
+
+class IndexBuilder:
+    """Builds the indexes once the node has caught up, and again whenever many projects have changed."""
+
+    def __init__(self, node: Node, indexes: Sequence[LazyProjectIndex], boards: BoardProjectTracker) -> None:
+        self._node = node
+        self._indexes = indexes
+        self._boards = boards
+        self._is_starting = False
+        self._began_at: float | None = None
+
+    @property
+    def delays_readiness(self) -> bool:
+        """Return whether a load balancer should still prefer other nodes."""
+        if not self._is_starting or not self._has_many_changes:
+            return False
+        return self._began_at is None or self._node.clock.monotonic() - self._began_at < READINESS_DELAY_SECONDS_MAX
+
+    @property
+    def _has_many_changes(self) -> bool:
+        return any(index.changed_count > FEW_PROJECTS for index in self._indexes)
+
+    async def run(self) -> None:
+        """Keep the indexes nearly current, until cancelled."""
+        clock = self._node.clock
+        self._is_starting = True
+        while not self._node.health.has_caught_up:
+            await clock.sleep(CATCH_UP_POLL_SECONDS)
+        self._began_at = clock.monotonic()
+        await self._index_changed_projects()
+        self._is_starting = False
+        while True:
+            await clock.sleep(compute_seconds_to_next_multiple(clock, CHECK_SECONDS))
+            if self._has_many_changes:
+                await self._index_changed_projects()
+
+    async def _index_changed_projects(self) -> None:
+        machine = self._node.machine
+        for number, project_id in enumerate(reversed(machine.project_ids()), 1):  # the order of the search for boards
+            self._boards.scan_next_project(machine)
+            for index in self._indexes:
+                await index.reindex_if_changed(project_id)
+            if number % PROJECTS_BETWEEN_PAUSES == 0:
+                await self._node.clock.sleep(0)
+
+
+INDEX_BUILDER = web.AppKey("index_builder", IndexBuilder)

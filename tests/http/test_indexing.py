@@ -1,0 +1,70 @@
+"""A node builds its indexes in the background, and is ready when they are, or after a few seconds."""
+
+import asyncio
+
+import pytest
+
+from cluster.http import indexing
+from cluster.node.boards import BoardProjectTracker
+from cluster.node.indexes import ProjectIndex
+from cluster.node.task_index import TaskStatusIndex
+from cluster.runtime.clock import ManualClock
+from swoosh import state
+from tests.helpers.core.eviction import evict_all
+from tests.helpers.node.unreplicated_node import UnreplicatedNode
+
+
+@pytest.fixture
+async def restarted(monkeypatch):
+    monkeypatch.setattr(indexing, "FEW_PROJECTS", 2)
+    node = UnreplicatedNode(clock=ManualClock(), has_caught_up=False)
+    for name in "abc":
+        node.does(name, "PROJECT_CREATED", {"brief": "a brief"})
+    evict_all(node.machine)
+    indexes = ProjectIndex(node.machine, node.clock), TaskStatusIndex(node.machine, node.clock)
+    node.on_applied += [each.on_applied for each in indexes]
+    builder = indexing.IndexBuilder(node, indexes, BoardProjectTracker())
+    running = asyncio.create_task(builder.run())
+    await asyncio.sleep(0)
+    yield node, builder, indexes
+    running.cancel()
+
+
+async def pass_time(node, seconds):
+    node.clock.advance(seconds)
+    await asyncio.sleep(0)
+
+
+async def test_one_pass_after_catching_up_leaves_nothing_for_the_first_caller(restarted, monkeypatch):
+    node, builder, (projects, tasks) = restarted
+    read = []
+    read_outline = state.read_outline
+    monkeypatch.setattr(state, "read_outline", lambda rows, name: read.append(name) or read_outline(rows, name))
+    await pass_time(node, 10)
+    assert builder.delays_readiness and not projects.ids
+    node.has_caught_up = True
+    await pass_time(node, 1)
+    assert not builder.delays_readiness and projects.ids == ["a", "b", "c"]
+    await tasks.read_page("open", 0, 10)
+    assert {"a", "b"} <= set(read) and len(read) == len(set(read))
+
+
+async def test_readiness_waits_only_a_few_seconds(restarted):
+    node, builder, (projects, _) = restarted
+    async with projects._lock:
+        node.has_caught_up = True
+        await pass_time(node, 1)
+        assert builder.delays_readiness
+        await pass_time(node, indexing.READINESS_DELAY_SECONDS_MAX + 0.1)
+        assert not builder.delays_readiness
+
+
+async def test_many_new_projects_are_indexed_without_a_caller(restarted):
+    node, builder, (projects, _) = restarted
+    node.has_caught_up = True
+    await pass_time(node, 1)
+    for name in "def":
+        node.does(name, "PROJECT_CREATED", {"brief": "a brief"})
+    assert not builder.delays_readiness
+    await pass_time(node, 2 * indexing.CHECK_SECONDS)
+    assert projects.ids == list("abcdef")
