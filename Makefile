@@ -314,7 +314,7 @@ BENCH_MODULE_scheduling := chaos.bench.scheduling
 BENCH_MODULE_idle       := tests.benchmarks.idle
 
 .PHONY: bench
-bench: $(STAMP) ## Measure throughput, latency and CPU time beside etcd and Restate, or what NAME= says: agents, audit, browser, commands, core, floods, growth, idle, memory, pages, restore, retention, scheduling, slow-parts, steady, take or workspaces (OPTIONS=--help)
+bench: $(STAMP) ## Measure throughput, latency and CPU time beside etcd and Restate, or what NAME= says: agents, audit, blocking, browser, commands, core, floods, growth, idle, large, memory, pages, restore, retention, scheduling, slow-parts, steady, take or workspaces (OPTIONS=--help)
 	@$(BIN)/python -m $(or $(BENCH_MODULE_$(NAME)),chaos $(or $(NAME),bench)) $(OPTIONS)
 
 ##@ Tools and housekeeping

@@ -25,9 +25,11 @@ from chaos.acceptance import scenario as acceptance
 from chaos.bench import (
     agents,
     audit,
+    blocking,
     commands,
     core,
     floods,
+    large_steady,
     memory,
     pages,
     restore,
@@ -329,6 +331,20 @@ def _build_parser() -> argparse.ArgumentParser:
     option("--pages", type=int, default=50)
     option("--rounds", type=int, default=7, help="pairs of measurements; the median loss is reported")
     option("--seconds", type=float, default=5.0, help="length of one measurement")
+    option = add_scenario(
+        "blocking", lambda o, d: blocking.run_benchmark(o.share, o.seconds, o.clusters or d),
+        "which route or job holds a full node's event loop longest?",
+    )  # fmt: skip
+    option("--share", type=float, default=1.0, help="of the full sizes, such as 10,000 projects")
+    option("--seconds", type=parse_duration, default=10.0, help="how long the node is left to its background jobs")
+    option("--clusters", type=Path, help="keep the filled clusters in this directory, and use those that are there")
+    option = add_scenario(
+        "large", lambda o, d: large_steady.run_benchmark(o.share, o.minutes * 60, d),
+        "do three full nodes keep their leader, and answer as quickly as empty ones?",
+    )  # fmt: skip
+    option("--share", type=float, default=1.0, help="of the full sizes, such as 10,000 projects")
+    option("--minutes", type=float, default=10.0)
+    option("--keep", action="store_true", help="keep logs and stores")
     option = add_scenario(
         "steady", lambda o, d: steady.run_benchmark(o.minutes * 60, d), "a load that comes at its own pace"
     )

@@ -4831,7 +4831,7 @@ components:
       required: ["machine", "cause", "reason"]
       properties:
         "machine": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Your name for the machine that has the commit."}
-        "cause": {"type": "string", "description": "`withheld` (the work seems to contain a secret or changes a protected CI file, so an operator must allow the push) or `refused` (the remote refuses pushes from this machine)."}
+        "cause": {"type": "string", "description": "`withheld` (the work seems to contain a secret or changes a CI file, so an operator must allow the push) or `refused` (the remote refuses pushes from this machine)."}
         "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The scan's findings or the remote's error message, as free text."}
       additionalProperties: false
 
@@ -7590,7 +7590,7 @@ components:
       required: ["Machine", "Cause", "Reason", "SinceMs", "Allowed"]
       properties:
         "Machine": {"type": "string", "description": "The name of the worker's machine, which alone has the commit."}
-        "Cause": {"type": "string", "description": "`withheld` (it seems to contain a secret, or changes a protected CI file) or `refused` (by the remote)."}
+        "Cause": {"type": "string", "description": "`withheld` (it seems to contain a secret, or changes a CI file) or `refused` (by the remote)."}
         "Reason": {"type": "string", "description": "The scan's findings, or the remote's error message."}
         "SinceMs": {"type": "integer", "description": "When the wait began, in ms since 1970. It begins anew when the push is allowed, or the cause changes."}
         "Allowed": {"type": "boolean", "description": "True if an operator has allowed the push with TASK_PUSH_ALLOWED. That does not approve the work."}

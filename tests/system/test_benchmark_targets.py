@@ -33,6 +33,8 @@ TINY_SIZES = {
     "commands": ("--rounds 1", "commands.TASKS=5"),
     "take": ("--tasks 2", ""),
     "idle": ("--seconds 5 --briefs 20 --pulls 2 --refs 10", ""),
+    "blocking": ("--share 0.1 --seconds 1", ""),
+    "large": ("--share 0.01 --minutes 0.1", ""),
     "audit": ("--merges 10", ""),
 }
 """For each NAME of `make bench`, its options, and values for the constants in chaos/bench that have no option."""

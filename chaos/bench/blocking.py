@@ -1,0 +1,177 @@
+"""``make bench NAME=blocking``: the longest block of a node's event loop, for each route and each background job.
+
+A cluster of one node is filled and stopped. The node then starts again inside a process of this benchmark, which times
+its loop while a thread sends each request twice. All figures but the time until it is ready are processor time.
+"""
+
+import asyncio
+import multiprocessing
+import os
+import signal
+import time
+from collections.abc import Coroutine
+from concurrent.futures import ProcessPoolExecutor
+from contextlib import closing, suppress
+from copy import deepcopy
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from pathlib import Path
+from threading import Thread
+from typing import Any
+from unittest.mock import patch
+
+import aiohttp
+
+from chaos.bench import large_cluster
+from chaos.bench.blocking_requests import Call, list_calls
+from chaos.bench.large_cluster import Sizes
+from chaos.bench.loop_meter import TICK_SECONDS, Cost, LoopMeter
+from chaos.output import append, markdown_table
+from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.result import RunVerdict
+from cluster.cli.operations.serve import serve
+from cluster.node.background import BackgroundTasks
+
+BLOCK_SECONDS_MAX = 0.1
+GROWTH_MAX = 15
+NOTICEABLE_SECONDS = 0.02
+"""The growth of less work than this is mostly noise."""
+_READY_POLL_SECONDS = 0.05
+_ATTEMPTS_MAX = 3
+_LAST_OFFERS_SECONDS = 1.0
+_WORDS_OF_READS_OF_AGENTS = ("agent", "peers", "topology", "@cluster")
+_LATE_WORK = "_process_event_in_order"
+"""A webhook's work is a background task, but belongs to its request."""
+
+
+@dataclass
+class Measurement:
+    """Holds the costs at one size: of both calls of each route, and of each job from the start to the end."""
+
+    ready_seconds: float = 0.0
+    calls: dict[str, list[Cost]] = field(default_factory=dict)
+    jobs: dict[str, Cost] = field(default_factory=dict)
+    error: BaseException | None = None
+
+    @property
+    def rows(self) -> dict[str, Cost]:
+        routes = {
+            name: Cost(costs[-1].cpu, max(each.longest_block for each in costs)) for name, costs in self.calls.items()
+        }
+        return routes | self.jobs
+
+
+async def run_benchmark(share: float, seconds: float, directory: Path) -> RunVerdict:
+    """Measure at ``share`` of the full sizes, and at a tenth of that. Clusters in ``directory`` are used again."""
+    small, large = [await _measure_size(Sizes(each), seconds, directory / f"{each:g}") for each in (share / 10, share)]
+    append("blocking", {"share": share, "small": small, "large": large})
+    rows = []
+    missed = []
+    for name, cost in sorted(large.rows.items(), key=lambda row: -row[1].longest_block):
+        tenth = small.rows.get(name, Cost())
+        growth = cost.cpu / max(tenth.cpu, NOTICEABLE_SECONDS / GROWTH_MAX)
+        first = f"{1_000 * large.calls[name][0].cpu:.0f}" if name in large.calls else ""
+        figures = (f"{1_000 * each:.0f}" for each in (tenth.longest_block, cost.longest_block, tenth.cpu, cost.cpu))
+        rows.append([name, *figures, f"{growth:.1f}", first])
+        if cost.longest_block > BLOCK_SECONDS_MAX or growth > GROWTH_MAX:
+            missed.append(name)
+    head = ["in ms", "block at 1/10", "block", "CPU at 1/10", "CPU", "growth", "CPU of first call"]
+    print("\n".join(markdown_table(head, "<>>>>>>", rows)))
+    print(f"The node was ready after {large.ready_seconds:.1f} s, and at a tenth after {small.ready_seconds:.1f} s.")
+    limits = f"a block of {1_000 * BLOCK_SECONDS_MAX:.0f} ms, or {GROWTH_MAX} times the CPU time"
+    print(f"Rows with more than {limits}: {'; '.join(missed) or 'none'}")
+    return RunVerdict.VIOLATED if missed else RunVerdict.HELD
+
+
+async def _measure_size(sizes: Sizes, seconds: float, directory: Path) -> Measurement:
+    if not directory.exists():
+        with closing(large_cluster.create_cluster(directory, nodes=1)) as cluster:
+            large_cluster.write_events(cluster, sizes)
+            cluster.start(environment=large_cluster.ENVIRONMENT)
+            node = await cluster.wait_until_ready()
+            async with cluster.open_client("operator") as client:
+                await large_cluster.create_projects(client, [large_cluster.BOARD], {})
+                await large_cluster.add_projects_and_tasks(client, sizes)
+            cluster.stop(node)
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        measured = await asyncio.wrap_future(pool.submit(_run_timed_node, directory, sizes, seconds))
+    if measured.error:
+        raise measured.error
+    return measured
+
+
+def _run_timed_node(directory: Path, sizes: Sizes, seconds: float) -> Measurement:
+    """Run the node in the main thread, where it expects its signals, until the callers' thread stops it."""
+    cluster = LiveCluster(directory)
+    [(node, url)] = cluster.nodes.items()
+    meter = LoopMeter()
+    measured = Measurement()
+    spawn_task = BackgroundTasks.spawn_task
+
+    def call_and_stop() -> None:
+        try:
+            asyncio.run(_call_routes(url, sizes, seconds, meter, measured))
+        except Exception as error:
+            measured.error = RuntimeError(f"{error!r}{cluster.format_log_tails()}")
+        os.kill(os.getpid(), signal.SIGTERM)
+
+    def spawn_timed(tasks: BackgroundTasks, job: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        if not meter.turns.cpu:
+            meter.tick()
+            callers.start()
+        return spawn_task(tasks, meter.time_job(job))
+
+    callers = Thread(target=call_and_stop, daemon=True)
+    os.environ.update(large_cluster.ENVIRONMENT)
+    with cluster.get_log_path(node).open("a") as log, patch.object(BackgroundTasks, "spawn_task", spawn_timed):
+        os.dup2(log.fileno(), 2)
+        serve.main(["--config", str(cluster.get_node_directory(node) / "swoosh.toml")], standalone_mode=False)
+    return measured
+
+
+async def _call_routes(url: str, sizes: Sizes, seconds: float, meter: LoopMeter, measured: Measurement) -> None:
+    async with aiohttp.ClientSession(url, headers={"Content-Type": "application/json"}) as http:
+        began = time.monotonic()
+        while not await _is_ready(http):
+            await asyncio.sleep(_READY_POLL_SECONDS)
+        measured.ready_seconds = time.monotonic() - began
+        serial = round(time.time()) % 10**8 * 10
+        await large_cluster.register_agents(http, 2, {})
+        for calls in zip(list_calls(sizes, serial), list_calls(sizes, serial + 5), strict=True):
+            measured.calls[calls[0].name] = [await _time_call(http, each, meter) for each in calls]
+        async with large_cluster.registered_agents(http, sizes.agents):
+            meter.turns.longest_block = 0.0
+            before = meter.turns.cpu
+            await asyncio.sleep(seconds)
+            at_rest = Cost(meter.turns.cpu - before, meter.turns.longest_block)
+        await asyncio.sleep(_LAST_OFFERS_SECONDS)
+        for call in list_calls(sizes, serial):
+            if call.body is None and any(word in call.path for word in _WORDS_OF_READS_OF_AGENTS):
+                measured.calls[call.name][1] = await _time_call(http, call, meter)
+        measured.jobs = deepcopy(dict(meter.jobs)) | {f"the whole loop in {seconds:g} s without callers": at_rest}
+
+
+async def _is_ready(http: aiohttp.ClientSession) -> bool:
+    with suppress(aiohttp.ClientConnectionError):
+        async with http.get("/health/ready") as response:
+            return response.ok
+    return False
+
+
+async def _time_call(http: aiohttp.ClientSession, call: Call, meter: LoopMeter) -> Cost:
+    def read_cpu_seconds() -> float:
+        jobs = sum(cost.cpu for name, cost in list(meter.jobs.items()) if name != _LATE_WORK)
+        return time.process_time() - time.thread_time() - jobs
+
+    meter.turns.longest_block = 0.0
+    before = read_cpu_seconds()
+    method = "POST" if call.body else "GET"
+    for _ in range(_ATTEMPTS_MAX):  # on a busy machine, a request can miss its deadline
+        async with http.request(method, call.path, data=call.body, headers=call.headers) as answer:
+            body = await answer.read()
+        if answer.status != HTTPStatus.SERVICE_UNAVAILABLE:
+            break
+    if not answer.ok and not (answer.status < HTTPStatus.INTERNAL_SERVER_ERROR and call.may_be_refused):
+        raise RuntimeError(f"{call.name}: {answer.status} {body[:300]!r}")
+    await asyncio.sleep(2 * TICK_SECONDS)
+    return Cost(max(read_cpu_seconds() - before, 0.0), meter.turns.longest_block)

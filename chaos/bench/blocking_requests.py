@@ -1,0 +1,101 @@
+"""Lists the requests whose work can grow with a node's data or with their input, each at its most awkward."""
+
+import hmac
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from chaos.bench.large_cluster import BOARD, WEBHOOK_SECRET, Sizes, format_repository
+
+WHOOSH_READS = (
+    "/api/v1/tasks",
+    "/api/v1/tasks?status=open&limit=500&offset=500",
+    "/api/v1/projects?limit=500",
+    "/api/v1/projects/project-1",
+    "/api/v1/councils/council-1",
+    "/api/v1/councils/council-1/artifacts",
+    "/api/v1/teams/council-2",
+    "/api/v1/agents?limit=500",
+    "/api/v1/bootstrap-peers",
+    "/api/v1/topology",
+    "/api/v1/assignments/agent-1",
+    "/api/v1/status",
+)
+READS = (
+    "/projects?limit=200",
+    "/projects?only_ids=true",
+    "/members",
+    "/members/events",
+    "/metrics",
+    "/view/session",
+    "/state?project=@cluster",
+    "/rejections?everywhere=true",
+    "/outboxes",
+    *(
+        f"{path}{'&' if '?' in path else '?'}project={BOARD}"
+        for path in (
+            *("/health", "/state", "/next-steps", "/tasks?limit=1000", "/council/tasks", "/board"),
+            *("/board/excerpt?each=1000", "/view/board", "/view/board?q=row", "/view/task?task=task-5"),
+            *("/view/usage", "/view/graph", "/wal?limit=1000", "/decisions?limit=1000", "/changes?from=2&limit=1000"),
+        )
+    ),
+    f"/api/v1/projects/{BOARD}",
+    f"/api/v1/tasks/{BOARD}.task-5",
+)
+
+
+class Call(NamedTuple):
+    """Describes a request. With a ``body``, it is a POST."""
+
+    name: str
+    path: str
+    body: bytes | None = None
+    headers: Mapping[str, str] = {}
+    may_be_refused: bool = False
+
+
+def list_calls(sizes: Sizes, serial: int) -> Iterator[Call]:
+    """Yield the calls, first those of WHOOSH's routes. Another ``serial`` number gives new writes."""
+    text = "The map stays blank when I open it. " * round(1_800 * sizes.share)
+    yield _build_ingestion("a small project", "project-2", serial, "The map is blank.")
+    yield from (Call(f"GET {path}", path) for path in (*WHOOSH_READS, *READS))
+    yield _build_ingestion("the full board, a long text", BOARD, serial, text)
+    agent = {"agent_id": "agent-1"}
+    task = f"/api/v1/tasks/{BOARD}.issue-{serial}"
+    yield _build_post("/api/v1/tasks/{id}/claim", f"{task}/claim", agent)
+    yield _build_post("/api/v1/tasks/{id}/complete, a long result", f"{task}/complete", agent | {"result": text * 6})
+    yield _build_post("/api/v1/agents/{id}/status", "/api/v1/agents/agent-1/status", {"status": f"busy-{serial}"})
+    project = {"project_id": f"new-{serial}", "project_brief": text, "core_roles": ["lead"]}
+    yield _build_post("/api/v1/projects, a long brief", "/api/v1/projects", project)
+    members = {"title": "Many fields", "more": [{}] * round(250_000 * sizes.share)}
+    yield _build_post("/api/v1/tasks/ingest, a long list", "/api/v1/tasks/ingest", members)._replace(
+        may_be_refused=True
+    )
+    rows = f"| {serial} | north | `ok` | 3.4 |\n" * round(1_600 * sizes.share)
+    yield _build_webhook("an outsider's table", serial + 1, f"|a|b|c|d|\n|-|-|-|-|\n{rows}")
+    yield _build_webhook("an outsider's longest text", serial + 2, f"{serial} {text * 60}")
+
+
+def _build_post(name: str, path: str, fields: Mapping[str, Any]) -> Call:
+    return Call(f"POST {name}", path, json.dumps(fields).encode())
+
+
+def _describe_issue(project: str, number: int, text: str) -> dict[str, Any]:
+    address = format_repository(project)
+    issue = {"number": number, "title": "The map is blank", "body": text, "html_url": f"{address}/issues/{number}"}
+    return {"issue": issue, "repository": {"name": project, "full_name": f"survey/{project}", "html_url": address}}
+
+
+def _build_ingestion(name: str, project: str, number: int, text: str) -> Call:
+    path = "/api/v1/tasks/ingest"
+    return _build_post(f"{path}, {name}", path, _describe_issue(project, number, text))
+
+
+def _build_webhook(name: str, number: int, text: str) -> Call:
+    event = _describe_issue("project-3", number, text)
+    event |= {"action": "label_updated", "sender": {"login": "ada"}}
+    event["issue"] |= {"state": "open", "user": {"login": "eve"}, "labels": [{"name": "swoosh"}]}
+    body = json.dumps(event).encode()
+    signature = hmac.new(WEBHOOK_SECRET.encode(), body, "sha256").hexdigest()
+    headers = {"X-Gitea-Event": "issues", "X-Gitea-Signature": signature}
+    return Call(f"POST /webhooks/gitea, {name}", "/webhooks/gitea", body, headers)
