@@ -165,13 +165,15 @@ async def _time_call(http: aiohttp.ClientSession, call: Call, meter: LoopMeter) 
 
     meter.turns.longest_block = 0.0
     before = read_cpu_seconds()
-    method = "POST" if call.body else "GET"
-    for _ in range(_ATTEMPTS_MAX):  # on a busy machine, a request can miss its deadline
-        async with http.request(method, call.path, data=call.body, headers=call.headers) as answer:
-            body = await answer.read()
-        if answer.status != HTTPStatus.SERVICE_UNAVAILABLE:
-            break
-    if not answer.ok and not (answer.status < HTTPStatus.INTERNAL_SERVER_ERROR and call.may_be_refused):
-        raise RuntimeError(f"{call.name}: {answer.status} {body[:300]!r}")
+    await _send(http, call)
     await asyncio.sleep(2 * TICK_SECONDS)
     return Cost(max(read_cpu_seconds() - before, 0.0), meter.turns.longest_block)
+
+
+async def _send(http: aiohttp.ClientSession, call: Call, attempts: int = _ATTEMPTS_MAX) -> None:
+    async with http.request("POST" if call.body else "GET", call.path, data=call.body, headers=call.headers) as answer:
+        body = await answer.read()
+    if answer.status == HTTPStatus.SERVICE_UNAVAILABLE and attempts > 1:  # on a busy machine, it can miss its deadline
+        await _send(http, call, attempts - 1)
+    elif not answer.ok and not (answer.status < HTTPStatus.INTERNAL_SERVER_ERROR and call.may_be_refused):
+        raise RuntimeError(f"{call.name}: {answer.status} {body[:300]!r}")

@@ -9,6 +9,7 @@ from aiohttp import web
 from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.bodies.next_steps import describe_next_steps
+from cluster.http.project_status import STATUS_READER
 from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, read_requested_project
 from cluster.security.permissions import Permission
 
@@ -24,5 +25,7 @@ async def get_next_steps(request: web.Request) -> web.Response:
     """
     node = request.app[NODE_APP_KEY]
     project = await read_requested_project(request)
+    if await request.app[STATUS_READER].count_ahead(project):
+        project = await read_requested_project(request)
     steps = describe_next_steps(node.machine.chart, project, node.machine.registry, node.store, node.clock.wall_us())
     return responses.build_ok_response(steps | build_read_origin_fields(request))

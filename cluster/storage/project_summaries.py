@@ -5,14 +5,24 @@ Nothing here is stored, so it cannot disagree with the state after a crash or an
 every project that was asked for, so it must be small, and must not hold tasks or their text.
 """
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from typing import Any
 
 from cluster.runtime.clock import Clock
 from swoosh.machine import Machine
-from swoosh.state import BoardTask, ProjectOutline, ProjectRegions, Task, TaskLocation, as_project, select_stored_tasks
+from swoosh.state import (
+    BoardTask,
+    Project,
+    ProjectOutline,
+    ProjectRegions,
+    Task,
+    TaskLocation,
+    as_project,
+    select_stored_tasks,
+)
 
 TASKS_PER_SLICE = 128
+QUICKLY_COUNTED_TASKS = 1_000
 _SELECTABLE_LOCATIONS = (TaskLocation.PLAN, TaskLocation.BOARD)
 
 
@@ -82,15 +92,21 @@ class TaskSummaries[T]:
 class TaskSelector:
     """Reads projects with only those tasks of the plan and the board for which ``is_wanted`` returns True.
 
-    No task of a closed project is wanted.
+    No task of a closed project is wanted. On a large board in memory, the tasks that pass each of the ``counted``
+    tests are counted ahead, with a pause after each count.
     """
 
     def __init__(
-        self, machine: Machine, clock: Clock, is_wanted: Callable[[ProjectRegions, Task | BoardTask], bool]
+        self,
+        machine: Machine,
+        clock: Clock,
+        is_wanted: Callable[[ProjectRegions, Task | BoardTask], bool],
+        counted: Sequence[Callable[[BoardTask], bool]] = (),
     ) -> None:
         self._machine = machine
         self._clock = clock
         self._is_wanted = is_wanted
+        self._counted = counted
         self._keys = TaskSummaries(self._find_wanted_keys)
 
     async def read(self, project_id: str) -> ProjectOutline | None:
@@ -98,9 +114,21 @@ class TaskSelector:
 
         Use the result before the next await.
         """
+        if whole := self._machine.cache.peek(project_id):
+            await self.count_ahead(whole)
         if not self._machine.needs_loading(project_id):
             return self._machine.read_outline(project_id)
         return select_stored_tasks(*await scan_project(self._machine, self._clock, project_id, self._read_wanted_tasks))
+
+    async def count_ahead(self, project: Project) -> bool:
+        """Let a large board take and remember its counts. Return whether there was a pause."""
+        regions = project.regions
+        if not isinstance(regions, ProjectRegions) or len(regions.tasks.entries) <= QUICKLY_COUNTED_TASKS:
+            return False
+        for test in self._counted:
+            await self._clock.sleep(0)
+            regions.tasks.entries.count(test)
+        return bool(self._counted)
 
     def _read_wanted_tasks(self, outline: ProjectOutline) -> Generator[None, None, dict[TaskLocation, dict[str, Any]]]:
         regions = as_project(outline.regions)

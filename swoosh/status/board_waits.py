@@ -48,23 +48,18 @@ def count_task_waits(tasks: MerkleMap[BoardTask], board: BoardConditions) -> Cou
 
     While agents have work, an open task that waits for its dependencies may count as if it were ready.
     """
-    groups = (
-        (_is_plain_claim, True),
-        (_is_plain_open_task, True),
-        (_is_open_issue_task, not is_board_followed_with_token(board.rules)),
-        (_is_labelled_open_task, not (board.workers or is_board_followed_with_token(board.rules))),
-        (_is_plain_submission, not board.rules.task_budget and _are_reviewers_same_for_all(board)),
-        (_is_plain_stuck_task, True),
-        (_is_plain_accepted_task, True),
-        (_is_delivered, True),
-        (_has_own_circumstances, False),
-    )
+    are_groups_alike = {
+        _is_open_issue_task: not is_board_followed_with_token(board.rules),
+        _is_labelled_open_task: not (board.workers or is_board_followed_with_token(board.rules)),
+        _is_plain_submission: not board.rules.task_budget and _are_reviewers_same_for_all(board),
+        _has_own_circumstances: False,
+    }
     counts = Counter[TaskWait | None]()
-    for is_member, are_alike in groups:
+    for is_member in TASK_GROUPS:
         if not (size := tasks.count(is_member)):
             continue
         members = tasks.iter_matching(is_member)
-        if not are_alike:
+        if not are_groups_alike.get(is_member, True):
             counts.update(find_task_wait(name, task, board) for name, task in members)
         elif counts[TaskWait.RESULT]:  # agents are at work anyway, which saves the search for a ready task
             name, task = next(members)
@@ -135,6 +130,20 @@ def _is_plain_accepted_task(task: BoardTask) -> bool:
 
 def _is_delivered(task: BoardTask) -> bool:
     return task.state == "ACCEPTED" and task.is_delivered and not task.is_finished
+
+
+TASK_GROUPS = (
+    _is_plain_claim,
+    _is_plain_open_task,
+    _is_open_issue_task,
+    _is_labelled_open_task,
+    _is_plain_submission,
+    _is_plain_stuck_task,
+    _is_plain_accepted_task,
+    _is_delivered,
+    _has_own_circumstances,
+)
+"""Lists the groups of ``count_task_waits``. A board remembers each count, so they can be taken ahead."""
 
 
 # --- words ------------------------------------------------------------------------------------------------------------

@@ -83,3 +83,15 @@ async def test_nothing_holds_on_to_the_tasks_of_an_evicted_project(node, ask, bo
     evict_all(node.machine)
     counts = sys.getrefcount(task), sys.getrefcount(unshared)
     assert counts[0] == counts[1]
+
+
+async def test_the_status_is_the_same_if_a_large_board_is_counted_ahead(node, ask, boards, monkeypatch):
+    async def read_statuses():
+        rows = (await ask.get("/projects")).body["projects"]
+        return [row.get("waiting_for") for row in rows], (await ask.get("/next-steps?project=idle")).status
+
+    expected = await read_statuses()
+    monkeypatch.setattr("cluster.storage.project_summaries.QUICKLY_COUNTED_TASKS", 0)
+    assert await read_statuses() == expected
+    evict_all(node.machine)
+    assert await read_statuses() == expected
