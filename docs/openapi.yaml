@@ -490,7 +490,8 @@ paths:
                   can_act: {type: boolean}
                   can_judge: {type: boolean}
                   project: {type: [string, "null"]}
-                  user: {type: [string, "null"]}
+                  user: {type: [string, "null"], description: "The name of the caller's key"}
+                  projects: {type: array, items: {type: string}, description: "The projects to which that key is limited, if it is"}
         "401": {$ref: "#/components/responses/Unsigned"}
         "403": {$ref: "#/components/responses/Refused"}
         "500": {$ref: "#/components/responses/Refused"}

@@ -1,5 +1,6 @@
 """Serves reads of earlier states: `GET /changes`, and the parameter `at` of other reads."""
 
+import asyncio
 import re
 
 import msgspec
@@ -18,6 +19,7 @@ from cluster.http.request import (
 from cluster.http.responses import EarlyResponse
 from cluster.integrity.earlier_state import StateNotKept
 from cluster.node.look_back import LATEST_LOG_POSITION, PastState
+from cluster.runtime.clock import wait_for_future_or_deadline
 from cluster.runtime.time_text import parse_time
 from cluster.security.permissions import Permission
 from cluster.storage.history import DAMAGED_HISTORY_LINK, LogMark
@@ -28,6 +30,8 @@ routes = web.RouteTableDef()
 
 DEFAULT_CHANGES_LIMIT = 100
 CHANGES_LIMIT_MAX = 1_000
+CALLER_CHECK_SECONDS = 0.1
+"""A node computes one earlier state at a time, so it checks at this interval whether the caller still waits."""
 _UNESCAPED_OFFSET_PATTERN = re.compile(r"([\d-]+[T ][\d:.,]+) {1,2}([\d:]+)")
 """Matches a time with an offset such as `+00:00` that was pasted into a URL, where an unescaped `+` becomes a space."""
 
@@ -102,9 +106,16 @@ async def read_past_project_state(
     if node.look_back is None:
         reason = "this node keeps no earlier states; GET /wal has the records"
         raise EarlyResponse(responses.build_refusal_response(Code.NOT_IMPLEMENTED, reason))
-    found = await node.look_back.read_past_state(
-        project, upto, get_request_deadline(request), since=since, steps_max=steps_max
+    reading = asyncio.ensure_future(
+        node.look_back.read_past_state(project, upto, get_request_deadline(request), since=since, steps_max=steps_max)
     )
+    try:
+        while not await wait_for_future_or_deadline(node.clock, node.clock.monotonic() + CALLER_CHECK_SECONDS, reading):
+            if request.transport is None or request.transport.is_closing():
+                raise EarlyResponse(responses.build_refusal_response(Code.NOT_KEPT, "the caller has gone"))
+    finally:
+        reading.cancel()
+    found = reading.result()
     if isinstance(found, Unavailable):
         raise EarlyResponse(found)
     if isinstance(found, StateNotKept):

@@ -30,6 +30,7 @@ from cluster.http.request import (
     require_existing_project,
     wait_for_requested_consistency,
 )
+from cluster.security.callers import KeyCaller
 from cluster.security.permissions import Permission
 from swoosh import state
 from swoosh.hlc import HLC
@@ -42,12 +43,19 @@ routes = web.RouteTableDef()
 async def get_page_session(request: web.Request) -> web.Response:
     """Respond with the web page's session. When a node serves the page, the session offers the user no actions.
 
-    The session names the project that has a board, if the caller may read exactly one such project.
+    The session names the project that has a board, if the caller may read exactly one such project. It also names
+    the caller's key, and the projects to which that key is limited.
     """
+    context = get_request_context(request)
     found = await scan_projects_with_boards(request.app)
-    visible = [name for name in found.project_ids if name in get_request_context(request).scope]
+    visible = [name for name in found.project_ids if name in context.scope]
     only = visible[0] if found.is_scan_complete and len(visible) == 1 else None
-    return responses.build_encoded_json_response(msgspec.json.encode(PageServerCapabilities(project=only)))
+    session = PageServerCapabilities(
+        project=only,
+        user=context.caller.identity.name if isinstance(context.caller, KeyCaller) else None,
+        projects=msgspec.UNSET if context.scope.is_all else tuple(sorted(context.scope.names)),
+    )
+    return responses.build_encoded_json_response(msgspec.json.encode(session))
 
 
 @routes.get("/view/board")

@@ -4,11 +4,12 @@ import asyncio
 import json
 from collections import Counter
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import pytest
 
 from cluster.config.node import UNMATCHABLE_READ_TOKENS
-from cluster.http import records
+from cluster.http import earlier, records
 from cluster.http.members import MemberReportCollector
 from cluster.http.read_throttle import READS_PER_ITERATION
 from cluster.http.state import SLICE_BYTES
@@ -82,6 +83,26 @@ async def test_an_earlier_state_has_the_fields_of_the_present_one(node: Unreplic
     assert reply.body == before and before["index"] == 2 and reply.headers["X-Swoosh-State-Hash"] == before["hash"]
     node.look_back = Remembers(None)
     assert (await ask.get("/state?project=atlas&at=2")).status == 404
+
+
+async def test_an_earlier_state_is_not_computed_for_a_caller_that_has_gone(node, ask, monkeypatch):
+    monkeypatch.setattr(earlier, "CALLER_CHECK_SECONDS", 0.001)
+    begun = asyncio.Event()
+    ended = asyncio.Event()
+
+    async def compute_for_ever(*arguments, **options):
+        begun.set()
+        try:
+            await asyncio.Future()
+        finally:
+            ended.set()
+
+    node.look_back = SimpleNamespace(read_past_state=compute_for_ever)
+    asking = asyncio.ensure_future(ask.get("/state?at=1"))
+    await begun.wait()
+    asking.cancel()
+    await asyncio.wait_for(ended.wait(), 30)
+    assert asking.cancelled()
 
 
 @pytest.mark.parametrize(

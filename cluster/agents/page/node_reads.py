@@ -34,7 +34,9 @@ from swoosh.client.transport import (
 routes = web.RouteTableDef()
 
 FORWARDED_ROUTES = (
+    "changes",
     "council/tasks",
+    "decisions",
     "members",
     "members/events",
     "next-steps",

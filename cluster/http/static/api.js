@@ -8,6 +8,7 @@ const RETRY_MS = 1_000;
 const GAP_MS = 200; // between two reads of one view, however much happens
 const POLL_MS = 3_000; // not every change is a step: leases end, and agents report what they do
 const HIDDEN_POLL_MS = 5_000;
+const FORBIDDEN_MS = 30_000; // until a refused read is tried again, since each counts as a refused credential
 const UNAUTHORISED = 401;
 const FORBIDDEN = 403;
 const REFUSALS_OF_ONE_REQUEST = [400, 413, 414, 431];
@@ -49,6 +50,10 @@ export class Failed extends Error {
   get needsToken() {
     return this.status === UNAUTHORISED;
   }
+
+  get isForbidden() {
+    return this.status === FORBIDDEN;
+  }
 }
 
 /** A single sign-on proxy has answered in place of our server, and wants the user to sign in. */
@@ -67,14 +72,33 @@ export function keepToken(token, storage) {
   storage.setItem(TOKEN, token.replace(/[^\x21-\x7e]/g, ""));
 }
 
+export function forgetToken() {
+  sessionStorage.removeItem(TOKEN);
+  localStorage.removeItem(TOKEN);
+}
+
 export function token() {
   return sessionStorage.getItem(TOKEN) ?? localStorage.getItem(TOKEN);
 }
 
 // --- requests --------------------------------------------------------------------------------------------------------
 
+let hearRefusal = () => {};
+let haveEnded = false;
+
+/** Names the one function that gets each `Failed` by which our server refuses the token or its rights. */
+export function onRefusal(callback) {
+  hearRefusal = callback;
+}
+
+/** Lets all further requests wait for ever, because the page is about to go. */
+export function endRequests() {
+  haveEnded = true;
+}
+
 /** The successful `Response` for a path. Values of the query that are null or undefined are left out. */
 export async function request(path, query = {}, options = {}) {
+  if (haveEnded) await new Promise(() => {});
   const all = path.startsWith("local/") ? { project: shownProject, ...query } : query;
   const asked = String(
     new URLSearchParams(Object.entries(all).filter(([, value]) => value !== null && value !== undefined)),
@@ -86,7 +110,10 @@ export async function request(path, query = {}, options = {}) {
   if (response.ok && !isWebPage) return response;
   const body = await response.json().catch(() => null);
   const isOurs = response.headers.has("X-Swoosh-Node") || (body?.code && body.error);
-  throw isOurs ? new Failed(response.status, body ?? {}) : proxyFailure(response);
+  if (!isOurs) throw proxyFailure(response);
+  const failure = new Failed(response.status, body ?? {});
+  if (failure.needsToken || failure.isForbidden) hearRefusal(failure);
+  throw failure;
 }
 
 /** What a proxy's own response means. It says nothing about the cluster: its 404 does not mean that a task is gone. */
@@ -100,9 +127,10 @@ function noAnswer() {
   throw new Failed(0);
 }
 
-/** The JSON at a path. Throws `Failed`. */
-export async function get(path, query = {}, { patience = ANSWER_MS, headers } = {}) {
-  const response = await request(path, query, { headers, signal: AbortSignal.timeout(patience) });
+/** The JSON at a path. Throws `Failed`, also if `signal` cancels the request. */
+export async function get(path, query = {}, { patience = ANSWER_MS, headers, signal } = {}) {
+  const signals = [AbortSignal.timeout(patience), signal].filter(Boolean);
+  const response = await request(path, query, { headers, signal: AbortSignal.any(signals) });
   return response.json().catch(noAnswer);
 }
 
@@ -160,6 +188,7 @@ export function live(read, draw, { fail = () => {}, whileHidden = false, gapMs =
       drawn = null;
       if (!(error instanceof Failed)) reportError(error);
       else if (!isStopped) fail(error);
+      if (error.isForbidden) await sleep(FORBIDDEN_MS);
     }
   };
   const run = async () => {
@@ -192,15 +221,16 @@ export function watch(query, hear) {
   const run = async () => {
     for (await shown(); !isStopped; await shown()) {
       connection = new AbortController();
+      let retryMs = RETRY_MS;
       try {
         const response = await request("watch", query, { signal: connection.signal });
         hear("open");
         await readEvents(response.body, hear);
-      } catch {
-        // The server stopped, or the tab was hidden.
+      } catch (error) {
+        if (error.isForbidden) retryMs = FORBIDDEN_MS; // otherwise the server stopped, or the tab was hidden
       }
       if (!isStopped) hear("close");
-      if (!connection.signal.aborted) await sleep(RETRY_MS);
+      if (!connection.signal.aborted) await sleep(retryMs);
     }
   };
   document.addEventListener("visibilitychange", closeIfHidden);

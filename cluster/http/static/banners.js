@@ -3,7 +3,6 @@
 import { live, SignedOut, session } from "./api.js";
 import { element, find, render } from "./dom.js";
 import { withCode } from "./format.js";
-import { askForToken, closeGate } from "./gate.js";
 import { read } from "./node.js";
 import { VERDICTS } from "./overview.js";
 import { CLUSTER } from "./routes.js";
@@ -15,10 +14,8 @@ let outage = null;
 let cluster = null;
 let readingHealth = null;
 
-/** Tells why the page cannot read, if that is the server's or the token's fault. Null says that it can again. */
+/** Tells why the page cannot read, if that is the server's fault. Null says that it can again. */
 export function showFailure(failure) {
-  if (failure?.needsToken) askForToken(failure);
-  else if (!failure?.isOutage) closeGate();
   outage = failure?.isOutage && !failure.needsToken ? failure : null;
   draw();
 }

@@ -6,7 +6,6 @@ import { showChange, showElections, showEnds } from "./consensus.js";
 import { showTraffic } from "./curves.js";
 import { find, say } from "./dom.js";
 import { time } from "./format.js";
-import { askForToken, closeGate } from "./gate.js";
 import { forgetNames, learnNames } from "./names.js";
 import { local, note, read } from "./node.js";
 import * as overview from "./overview.js";
@@ -27,7 +26,6 @@ export function mount(_, { query }) {
     const cluster = await asking;
     if (!isMounted) return;
     isReached = true;
-    closeGate();
     overview.showVerdict(cluster.verdict ?? cluster.status, cluster.summary);
     overview.showMembers(cluster);
     showChange(cluster.member_change);
@@ -41,7 +39,6 @@ export function mount(_, { query }) {
 
   // What was shown before stays, greyed out if no node answers: then a load balancer answers with a server error.
   const explain = (error) => {
-    if (error.needsToken) return askForToken(error);
     if (!isReached && error.isOutage)
       overview.showVerdict("silent", "This node cannot be reached. The page reconnects automatically.");
     say("#connection", answeredAt ? `As of ${time(answeredAt).textContent}` : "");

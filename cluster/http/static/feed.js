@@ -15,6 +15,7 @@ let selection = NO_CARDS;
 
 /** The project to follow on a route. `swoosh up` notifies of its own also while the cluster is shown. */
 export function followedProject(route) {
+  if (route.project === "@cluster") return null; // it has a history, but no board
   return route.project ?? (session.can_act ? session.project : null);
 }
 

@@ -1,7 +1,7 @@
 // What surrounds every view: the top bar, the document's title, and the shortcuts that work everywhere.
 
 import { run } from "./actions.js";
-import { canAct, isLocal, session, showProject } from "./api.js";
+import { canAct, isLocal, session, showProject, token } from "./api.js";
 import { showFailure, watchHealth } from "./banners.js";
 import { element, find, render } from "./dom.js";
 import { followedProject, onBoard } from "./feed.js";
@@ -9,6 +9,7 @@ import { count } from "./format.js";
 import { shortcuts, showShortcuts } from "./keys.js";
 import { bell, notify } from "./notifications.js";
 import { CLUSTER, filterBoard, projectHref } from "./routes.js";
+import { signOut } from "./session.js";
 import { badge, button, icon, meter } from "./ui.js";
 
 const SEARCH_CHARS = 200;
@@ -17,6 +18,7 @@ const SECTIONS = [
   ["graph", "Graph", "g"],
   ["usage", "Usage", "u"],
   ["statechart", "Statechart", "s"],
+  ["history", "History", "h"],
 ];
 
 let route = null;
@@ -84,7 +86,18 @@ function draw() {
     project && bell(draw),
     project && actions(),
   );
-  render(find("#bar"), skip, brand(), navigation(), project && searchBox(), tools);
+  render(find("#bar"), skip, brand(), navigation(), project && searchBox(), tools, account());
+}
+
+function account() {
+  if (!token()) return null;
+  const name = session.user ?? "a token";
+  return element(
+    "div",
+    { key: "account", class: "bar-account", title: `Signed in as ${name}` },
+    element("span", { class: "truncate" }, element("span", { class: "visually-hidden" }, "Signed in as "), name),
+    button("Sign out", { icon: "sign-out", kind: "quiet icon-only", onclick: signOut }),
+  );
 }
 
 function brand() {

@@ -1,18 +1,23 @@
 // What the page shows in place of everything else while it has no valid token.
 
-import { announceChange, keepToken, token } from "./api.js";
+import { token } from "./api.js";
 import { element, find, render } from "./dom.js";
+import { signIn } from "./session.js";
 import { button, command, field, icon } from "./ui.js";
 
-/** Shows how to get a token. `failure` is the server's refusal, which tells whether it is a node or `swoosh up`. */
-export function askForToken(failure) {
-  const body = failure.body.code === "PAGE_TOKEN_NEEDED" ? pageToken() : readToken(failure);
+/** Shows how to get a token. `refusal` is the body of the server's answer, which tells whether it is a node or `swoosh up`. */
+export function askForToken(refusal) {
+  const body = refusal.code === "PAGE_TOKEN_NEEDED" ? pageToken() : readToken(refusal);
   render(find("#gate"), element("div", { class: "card empty" }, icon("lock"), body));
   find("#gate").hidden = false;
+  find("#gate input")?.select();
+  find("#gate input")?.focus();
+  document.title = "Sign in – SWOOSH";
 }
 
 export function closeGate() {
   find("#gate").hidden = true;
+  render(find("#gate"));
 }
 
 function pageToken() {
@@ -27,15 +32,14 @@ function pageToken() {
   ];
 }
 
-function readToken(failure) {
+function readToken(refusal) {
   const submit = (event) => {
     event.preventDefault();
-    keepToken(new FormData(event.currentTarget).get("token"), sessionStorage);
-    announceChange();
+    signIn(new FormData(event.currentTarget).get("token"), sessionStorage);
   };
   const input = element("input", { type: "password", name: "token", autocomplete: "off", required: true });
   const endpoint = new URL(".", location.href).href.replace(/\/$/, "");
-  const reason = failure.body.reasons?.[0] ?? "the node refuses it";
+  const reason = refusal.reasons?.[0] ?? "the node refuses it";
   return [
     element("h1", {}, "Read token"),
     element("p", {}, "This cluster shows each key its own projects. To open the page with your key, run:"),
@@ -47,5 +51,3 @@ function readToken(failure) {
     element("p", {}, "If you have no key, ask an admin of the cluster for an invitation."),
   ];
 }
-
-addEventListener("storage", () => find("#gate").hidden || announceChange()); // `swoosh open` gave another tab the token

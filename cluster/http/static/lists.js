@@ -3,10 +3,18 @@
 import { breakable, element, find, render } from "./dom.js";
 import { brief, stepTime, time } from "./format.js";
 import { nameOf } from "./names.js";
+import { historyHref } from "./routes.js";
 
 export function acceptedItem(record) {
   const who = nameOf(record.on_behalf_of || record.signer);
-  return row(record.transition_name, `${record.project}, by ${who}`, stepTime(record.timestamp));
+  const href = historyHref(record.project, { step: record.seq });
+  return element(
+    "li",
+    { key: `${record.project} ${record.seq}` },
+    element("strong", {}, element("a", { href }, breakable(record.transition_name))),
+    element("span", {}, `${record.project}, by ${who}, step ${record.seq}`),
+    stepTime(record.timestamp),
+  );
 }
 
 /** A refusal: what was refused, to whom and why. */

@@ -3,24 +3,27 @@
 // A view's module exports `mount(element, route)`, which returns `{unmount(), update(route)?}`. `update` is called when
 // only the tab or the query of the address changes; a view without it is mounted anew.
 
-import { announceChange, Failed, get, keepToken, onChange, session, sleep } from "./api.js";
+import { Failed, get, session, sleep, token } from "./api.js";
 import { showFailure } from "./banners.js";
 import * as board from "./board.js";
 import * as cluster from "./cluster.js";
 import { element, find, render } from "./dom.js";
 import { follow, followedProject } from "./feed.js";
 import { showFrame } from "./frame.js";
+import { askForToken, closeGate } from "./gate.js";
 import * as graph from "./graph.js";
+import * as steps from "./history.js";
 import { local, read } from "./node.js";
 import * as changes from "./result.js";
 import { CLUSTER, parse, projectHref } from "./routes.js";
+import { beginSession, nextToken, signIn, takeRefusal } from "./session.js";
 import * as statechart from "./statechart.js";
 import * as task from "./task.js";
 import { button, empty } from "./ui.js";
 import * as usage from "./usage.js";
 
 // All views are loaded at the start, because a browser does not try again to load a module that once failed.
-const VIEWS = { board, changes, cluster, graph, statechart, task, usage };
+const VIEWS = { board, changes, cluster, graph, history: steps, statechart, task, usage };
 const RETRY_MS = 2_000;
 
 let current = null;
@@ -36,6 +39,7 @@ async function navigate() {
 
 function show(route) {
   const identity = JSON.stringify([route.view, route.project, route.task]);
+  if (!current) beginSession();
   showFrame(route);
   if (current?.identity === identity && current.view.update) return current.view.update(route);
   const isFirst = current === null;
@@ -44,15 +48,16 @@ function show(route) {
   const place = element("div", { class: "page" });
   find("#view").replaceChildren(place);
   current = { identity, view: (VIEWS[route.view]?.mount ?? mountUnknown)(place, route) };
-  follow(followedProject(route), ["statechart", "cluster"].includes(route.view));
+  follow(followedProject(route), ["statechart", "history", "cluster"].includes(route.view));
   if (isFirst) return;
   scrollTo(0, 0);
   if (document.activeElement.id !== "search") find("main").focus({ preventScroll: true });
 }
 
-/** Where a short address leads: `/` to the server's own project, and `#PROJECT` to its board if it has one. */
+/** Where a short address leads: `/` to the server's own project or the key's only one, and `#PROJECT` to its board if it has one. */
 async function redirection({ view, project }) {
-  if (view === "start") return session.project ? projectHref(session.project) : CLUSTER;
+  if (view === "start" && session.project) return projectHref(session.project);
+  if (view === "start") return session.projects?.length === 1 ? `#${session.projects[0]}` : CLUSTER;
   if (view !== "project") return null;
   const found = await read("tasks", { project, limit: 1, ...local() }).catch(() => ({ board: false }));
   return projectHref(project, found.board ? "board" : "statechart");
@@ -71,9 +76,8 @@ function mountUnknown(place) {
 function takeToken() {
   if (!location.hash.startsWith("#token=")) return;
   const given = new URLSearchParams(location.hash.slice(1));
-  keepToken(given.get("token"), localStorage);
   history.replaceState(null, "", `#${given.get("to") ?? "/"}`);
-  announceChange();
+  signIn(given.get("token"), localStorage);
 }
 
 /** Without a leader, the server cannot read the session. The nodes and their events can still be shown. */
@@ -84,27 +88,38 @@ async function showClusterIfReachable() {
   return Boolean(members);
 }
 
-/** Waits until the server answers and accepts the token. */
+/** Waits until the server answers and accepts the token. After a refusal, it asks again only with another token. */
 async function readSession() {
-  for (;;) {
-    let stopListening;
-    const changed = new Promise((done) => (stopListening = onChange(done)));
+  for (let refusal = takeRefusal(); ; ) {
+    if (refusal) {
+      askForToken(refusal);
+      await nextToken();
+    }
+    const asked = token();
     try {
       return await get("view/session");
     } catch (failure) {
       if (!(failure instanceof Failed)) throw failure;
+      refusal = null;
+      if (asked !== token()) continue;
       showFailure(failure);
-      if (!current && (await showClusterIfReachable())) addEventListener("hashchange", showClusterIfReachable);
-      await Promise.race([changed, sleep(RETRY_MS)]);
-    } finally {
-      stopListening();
+      if ((failure.needsToken || failure.isForbidden) && !current) refusal = failure.body;
+      else await waitForServer();
     }
   }
+}
+
+async function waitForServer() {
+  closeGate();
+  if (!current && (await showClusterIfReachable())) addEventListener("hashchange", showClusterIfReachable);
+  await sleep(RETRY_MS);
 }
 
 takeToken();
 addEventListener("hashchange", takeToken);
 Object.assign(session, await readSession());
+beginSession();
+closeGate();
 showFailure(null);
 removeEventListener("hashchange", showClusterIfReachable);
 addEventListener("hashchange", navigate);

@@ -2,6 +2,8 @@
 
 import { local, read } from "./node.js";
 
+const SHORT_KEY_CHARS = 12;
+
 let names = {};
 let areKnown = false;
 
@@ -15,6 +17,20 @@ export async function learnNames() {
   const { projection } = await read("state", { project: "@cluster", projection: "Identities", ...local() });
   names = projection.Identities.Entries;
   areKnown = true;
+}
+
+/** The ways in which `swoosh log --signer` accepts a key. */
+export function spellingsOf(principal) {
+  return [principal, principal.slice(-SHORT_KEY_CHARS), names[principal]?.Name];
+}
+
+export function isKnownSigner(text) {
+  return Object.keys(names).some((principal) => spellingsOf(principal).includes(text));
+}
+
+/** A text in which each registered key is replaced by its name. */
+export function withNames(text) {
+  return text.replaceAll(/hmmm:pubkey:[\w+/=-]+/g, (principal) => names[principal]?.Name ?? principal);
 }
 
 export function nameOf(principal) {

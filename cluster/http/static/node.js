@@ -2,6 +2,8 @@
 
 import { get } from "./api.js";
 
+export const REPLAY_PATIENCE_MS = 30_000; // the node computes an earlier state anew
+
 let heard = 0; // the newest log entry that the stream told of
 
 /** Takes note of an event of the stream. */
@@ -17,6 +19,6 @@ export function local() {
 }
 
 /** The JSON at a path. The node may repeat what it told another page a second ago. */
-export function read(path, query = {}, patience = undefined) {
-  return get(path, query, { patience, headers: { "Cache-Control": "max-age=1" } });
+export function read(path, query = {}, options = {}) {
+  return get(path, query, { ...options, headers: { "Cache-Control": "max-age=1" } });
 }

@@ -11,6 +11,11 @@ export function isImpaired({ condition }) {
   return condition === "held" || condition === "degraded";
 }
 
+/** Whether this is the wait that `swoosh pause` begins. It leaves the project's phases as they are. */
+export function isAgentsPause({ step }) {
+  return step === "AGENTS_RESUMED";
+}
+
 /** One line for a list, such as "Held. Waits for the end of its pause (from: operator)". */
 export function statusLine({ condition, waiting_for: waits }) {
   const word = condition === "running" ? "" : condition[0].toUpperCase() + condition.slice(1);

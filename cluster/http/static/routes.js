@@ -1,12 +1,22 @@
 // The page's addresses. A route is `{view, project, task, tab, query}`, and all of it is in the fragment of the URL.
 
-const PROJECT_VIEWS = ["board", "changes", "graph", "usage", "statechart"];
+const PROJECT_VIEWS = ["board", "changes", "graph", "usage", "statechart", "history"];
 export const CLUSTER = "#/cluster";
 
-/** The address of a project's board, changes, graph, usage or statechart. Empty values of the query are left out. */
+/** The address of one of a project's views. Empty values of the query are left out. */
 export function projectHref(project, view = "board", query = {}) {
   const base = `#/${encodeURIComponent(project)}`;
   return withQuery(view === "board" && base !== CLUSTER ? base : `${base}/${view}`, query); // a project may be named "cluster"
+}
+
+export function historyHref(project, query) {
+  return projectHref(project, "history", query);
+}
+
+/** Shows an address. If that is the present one, its view is updated all the same. */
+export function goTo(href) {
+  if (href === location.hash) dispatchEvent(new HashChangeEvent("hashchange"));
+  else location.assign(href);
 }
 
 /** The address of the cluster view, with the period of its timeline. */

@@ -10,8 +10,9 @@ import { acceptedItem, fill, refusedItem, row } from "./lists.js";
 import { forgetNames, learnNames, nameOf } from "./names.js";
 import { local, read } from "./node.js";
 import { standing } from "./overview.js";
-import { isPast, listenToSlider, lookBack, reachTo, returnToNow } from "./past.js";
-import { awaitedItem, isImpaired } from "./project-status.js";
+import { isPast, leavePast, listenToSlider, lookBack, reachTo, returnToNow } from "./past.js";
+import { awaitedItem, isAgentsPause, isImpaired } from "./project-status.js";
+import { historyHref } from "./routes.js";
 
 const GAP_MS = 5_000; // a busy node shall not notice its readers
 const POLL_MS = 5_000; // guards also depend on time and on facts, which are no events
@@ -30,11 +31,11 @@ let present = null; // the newest answer of `readProject`
 
 export function mount(_, { project, query }) {
   shownProject = project;
-  returnToNow();
   showNothing("");
   say("#project-name", project);
   find("#statechart").hidden = false;
-  const fail = (error) => UNKNOWN.includes(error.status) && showNothing("There is no such project.");
+  const fail = (error) =>
+    error.isOutage || showNothing(UNKNOWN.includes(error.status) ? "There is no such project." : error.message);
   let { step } = query;
   let isLoaded = false;
   const showStep = () => {
@@ -54,6 +55,7 @@ export function mount(_, { project, query }) {
   const reading = live(() => readProject(project), show, { fail, gapMs: GAP_MS, pollMs: POLL_MS });
   const unmount = () => {
     reading.stop();
+    leavePast();
     find("#statechart").hidden = true;
   };
   return { unmount, update };
@@ -63,7 +65,7 @@ async function readProject(project) {
   const here = { project, ...local() };
   const next = await read("next-steps", here);
   if (next.seq !== present?.next.seq) forgetNames(); // a new key may have signed
-  const [{ projection }, councilTasks, tasks, windows, history, refusals] = await Promise.all([
+  const [state, councilTasks, tasks, windows, history, refusals] = await Promise.all([
     read("state", { ...here, projection: "Meta,Lifecycle,Boot,Council,Environment,Pause,Recovery,Policy" }),
     read("council/tasks", { ...here, limit: TASKS_SHOWN }),
     read("tasks", { ...here, limit: TASKS_SHOWN, each: EACH_SHOWN }),
@@ -72,19 +74,42 @@ async function readProject(project) {
     read("rejections", { project, limit: REFUSED_READ, everywhere: true }),
     learnNames(),
   ]);
+  const { projection } = state;
   const execution = next.boxes.flatMap((box) => box.regions).find((region) => region.name === "execution");
   projection.Execution = { Phase: execution?.phase ?? "IDLE" }; // the whole region may have thousands of tasks
-  return { next, projection, councilTasks, tasks, windows, history, refusals };
+  return { next, projection, hashes: hashesOf(state), councilTasks, tasks, windows, history, refusals };
+}
+
+function hashesOf(state) {
+  return { "Whole project": state.state_hash, ...state.region_hashes };
+}
+
+function showHashes(hashes) {
+  const pair = ([name, hash]) => [element("dt", {}, name), element("dd", {}, element("code", {}, hash))];
+  render(find("#hashes dl"), Object.entries(hashes).map(pair));
+}
+
+/** Links from what a project is to the steps that have made it so. */
+function showCauses({ Policy, Pause, Council }, waits = []) {
+  const link = (text, transition) => element("a", { href: historyHref(shownProject, { transition }) }, text);
+  render(
+    find("#causes"),
+    Policy.Phase === "QUARANTINED" && link("Who quarantined it, and why", "POLICY_*"),
+    (Pause.Phase === "PAUSED" || waits.some(isAgentsPause)) && link("Who paused it", "*_PAUSED"),
+    Council.Members.length > 0 && link("Why its council was accepted", "COUNCIL_QUORUM_CERT"),
+  );
 }
 
 function showPresent(answer) {
-  const { next, projection, councilTasks, tasks, windows, history, refusals } = (present = answer);
+  const { next, projection, hashes, councilTasks, tasks, windows, history, refusals } = (present = answer);
   find("#statechart").classList.remove("missing");
   reachTo(next.first_seq, next.seq);
   say("#removed-steps", next.first_seq > 1 ? `Steps before number ${next.first_seq} were removed.` : "");
   if (isPast()) return;
   showHead(next, projection);
   showChart(next, projection);
+  showHashes(hashes);
+  showCauses(projection, next.waiting_for);
   fill("#waits", (next.waiting_for ?? []).map(awaitedItem));
   showSteps(next);
   showCouncilTasks(shownProject, councilTasks);
@@ -100,6 +125,7 @@ function showPresent(answer) {
 /** Hides what is known of another project, until this one has answered. */
 function showNothing(why) {
   say("#standing", why);
+  find("#standing").className = "";
   say("#brief", "");
   find("#statechart").classList.add("missing");
 }
@@ -107,7 +133,8 @@ function showNothing(why) {
 // --- looking back -----------------------------------------------------------------------------------------------------
 
 /** Shows the project as it was after a step. What would have been possible then is not known. */
-function showPast({ state: { projection }, steps }) {
+function showPast({ state, steps }) {
+  const { projection } = state;
   const phaseOf = (region) => projection[region.title]?.Phase; // a region that was never used is missing
   const regions = (box) =>
     box.regions.map((region) => ({
@@ -124,6 +151,7 @@ function showPast({ state: { projection }, steps }) {
   const then = { boxes, last: { ...step, timestamp: last.timestamp }, steps: [] };
   showHead(then, projection);
   showChart(then, projection);
+  showHashes(hashesOf(state));
   find("#tasks").hidden = false;
   fill("#history", steps.reverse().map(acceptedItem));
   showTasks(tasksIn(projection));
@@ -140,15 +168,16 @@ export function tasksIn({ Tasks, Execution }) {
   return { counts, tasks: groups.flatMap(([, group]) => first(group)) };
 }
 
-function showHead({ boxes, last, condition }, { Meta, Lifecycle, Pause, Policy, Recovery }) {
+function showHead({ boxes, last, condition, waiting_for: waits }, { Meta, Lifecycle, Pause, Policy, Recovery }) {
   const phases = { Lifecycle: Lifecycle.Phase };
   for (const region of boxes.flatMap((box) => box.regions)) phases[region.title] = region.phase;
   const { text, isHeld, regions } = standing(phases);
   const all = { Policy: Policy.Rationale, Pause: Pause.Reason, Recovery: Recovery.Reason, Lifecycle: Lifecycle.Reason };
   const reasons = regions.map((region) => all[region]).filter(Boolean);
   const degraded = condition === "degraded" ? "Degraded. " : "";
-  say("#standing", degraded + [text, reasons.join("; ")].filter(Boolean).join(": "));
-  find("#standing").className = isHeld || isImpaired({ condition }) ? "bad" : "";
+  const paused = waits?.some(isAgentsPause) ? "Its agents are paused. " : "";
+  say("#standing", degraded + paused + [text, reasons.join("; ")].filter(Boolean).join(": "));
+  find("#standing").className = isHeld || paused || isImpaired({ condition }) ? "bad" : "";
   say("#brief", Meta.Brief);
   const told = last ? [`Last step: ${last.transition}, by ${nameOf(last.signer)}, `, stepTime(last.timestamp)] : [];
   find("#last-step").replaceChildren(...told);
@@ -181,7 +210,7 @@ function regionRow(region, isHold, { boxes, last, steps }, width) {
   const next = steps.filter((step) => step.is_open && leadsOn(step, boxes));
   return element(
     "figure",
-    {},
+    { class: isHalf ? "half" : null },
     element("figcaption", {}, region.title),
     draw(region, last, next, isHalf ? width / 2 : width),
   );

@@ -42,7 +42,7 @@ class PageServerCapabilities(msgspec.Struct, frozen=True):
     Attributes:
         can_act: The server has a key that may change a board.
         project: The page begins with this project.
-        user: The server signs actions as this user.
+        user: The page reads, and the server signs actions, as this user.
         can_judge: The server accepts verdicts on the tasks of councils.
         projects: The key is limited to these projects.
         command: This command is the server. Unlike a node, it has the routes ``local/…``.

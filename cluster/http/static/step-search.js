@@ -1,0 +1,108 @@
+// Finds the steps of a project in its WAL, with the filters of `swoosh log`. A source is `{project, first, last, signal}`:
+// the numbers of the oldest and the newest step that the node has, and what cancels the reads.
+
+import { Failed } from "./api.js";
+import { spellingsOf } from "./names.js";
+import { local, read } from "./node.js";
+
+const PAGE = 50;
+const SCANNED = 500; // records in one read, while a filter looks for its steps
+const BAD_REQUEST = 400;
+const NOT_FOUND = 404;
+const TASK_IN_REASON = /^task ([a-z0-9-]+) (?:is|was|awaits) | has task ([a-z0-9-]+)$/; // before statechart 5
+
+/** The filter that an address names. Times are milliseconds since 1970, and `until` includes its whole second. */
+export function parseFilter(query) {
+  const list = (text = "") => text.split(",").map((each) => each.trim()).filter(Boolean);
+  const glob = (text) => RegExp.escape(text.toUpperCase()).replaceAll("\\*", ".*").replaceAll("\\?", ".");
+  const until = parseNumber(query, "until");
+  return {
+    transitions: list(query.transition).map((text) => new RegExp(`^${glob(text)}$`)),
+    signers: list(query.signer),
+    task: query.task?.trim(),
+    sinceUs: query.since ? parseNumber(query, "since") * 1000 : null,
+    afterUs: until === null ? null : (Math.floor(until / 1000) + 1) * 1e6,
+  };
+}
+
+export function parseNumber(query, name) {
+  if (!query[name]) return null;
+  if (/^\d+$/.test(query[name])) return Number(query[name]);
+  throw new Failed(BAD_REQUEST, { error: `In the address, ${name} must be a whole number, but it is ${query[name]}.` });
+}
+
+function matches(record, { transitions, signers, task }) {
+  const keys = [record.signer, record.on_behalf_of].filter(Boolean);
+  return (
+    (!transitions.length || transitions.some((pattern) => pattern.test(record.transition_name))) &&
+    (!signers.length || keys.flatMap(spellingsOf).some((each) => signers.includes(each))) &&
+    (!task || tasksOf(record).includes(task))
+  );
+}
+
+function tasksOf({ logged_inputs: logged, guard_outcomes: guards, transition_name: name }) {
+  if (logged) return [logged.task, logged.fails_with, logged.tasks, logged.submissions].flat();
+  if (!/^(TASK|BRIEF)/.test(name)) return [];
+  return guards.flatMap((guard) => guard.reasons ?? []).flatMap((reason) => reason.match(TASK_IN_REASON)?.slice(1) ?? []);
+}
+
+/** The records with the numbers `from` to `to`. */
+export async function readSteps({ project, signal }, from, to) {
+  const records = [];
+  for (let next = from; next !== null && next <= to; ) {
+    const page = await read("wal", { project, from: next, limit: to - next + 1, ...local() }, { signal });
+    records.push(...page.records);
+    next = page.next;
+  }
+  return records;
+}
+
+/** The record of one step. Throws `Failed` if there is none. */
+export async function readStep(source, seq) {
+  const { first, last } = source;
+  const [record] = seq >= first && seq <= last ? await readSteps(source, seq, seq) : [];
+  if (record) return record;
+  throw new Failed(NOT_FOUND, { error: `Step ${seq} cannot be shown: the project has the steps ${first} to ${last}.` });
+}
+
+/** The number of the first step at or after a time. The times of steps never go back. */
+async function firstStepAt(source, microseconds) {
+  let [low, high] = [source.first, source.last + 1];
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    if ((await readStep(source, middle)).timestamp < microseconds) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Yields one page of matching steps while it fills, the newest first. The page begins at `query.from`, or else ends
+ * before `query.before` or with the newest step. `low` and `high` are the steps of the filter's period. `older` and `newer`
+ * are the values of `before` and `from` for the pages beside this one, or null. */
+export async function* findSteps(source, filter, query) {
+  const [low, end] = await Promise.all([
+    filter.sinceUs === null ? source.first : firstStepAt(source, filter.sinceUs),
+    filter.afterUs === null ? source.last + 1 : firstStepAt(source, filter.afterUs),
+  ]);
+  const high = end - 1;
+  const isForward = Boolean(query.from);
+  const start = Math.max(low, parseNumber(query, "from") ?? low);
+  const stop = Math.min(high, (parseNumber(query, "before") ?? end) - 1);
+  const size = filter.transitions.length || filter.signers.length || filter.task ? SCANNED : PAGE;
+  let found = [];
+  let searched = 0;
+  const newestFirst = () => (isForward ? found.toReversed() : found);
+  while (found.length < PAGE && start + searched <= stop) {
+    const length = Math.min(size, stop - start - searched + 1);
+    const from = isForward ? start + searched : stop - searched - length + 1;
+    const matching = (await readSteps(source, from, from + length - 1)).filter((record) => matches(record, filter));
+    found = [...found, ...(isForward ? matching : matching.reverse())].slice(0, PAGE);
+    searched += length;
+    if (size === SCANNED) yield { records: newestFirst(), searched, isDone: false };
+  }
+  const edge = found[PAGE - 1]?.seq;
+  const oldest = isForward ? start : (edge ?? start);
+  const newest = isForward ? (edge ?? stop) : stop;
+  const [older, newer] = [oldest > low ? oldest : null, newest < high ? newest + 1 : null];
+  yield { records: newestFirst(), isDone: true, low, high, older, newer };
+}
