@@ -279,6 +279,9 @@ paths:
       parameters:
         - {name: after, in: query, schema: {type: string}, description: The last id of the previous page}
         - {name: search, in: query, schema: {type: string}, description: Only projects with this text in their id}
+        - {name: attention, in: query, schema: {type: string}, description: "Only projects that need a person for one of these reasons, separated by commas: `quarantined`, `paused`, `degraded`, or `waiting` for any other. A wait that no step has begun may show up to five minutes late"}
+        - {name: phase, in: query, schema: {type: string}, description: "Only projects in this phase of a region, as in `Council:ELECT`"}
+        - {name: counts, in: query, schema: {type: boolean}, description: "Add `counts`, which covers all of the caller's projects"}
         - {name: only_ids, in: query, schema: {type: boolean}, description: "List all matching ids in `ids`, and leave `projects` empty"}
         - {$ref: "#/components/parameters/limit"}
         - {$ref: "#/components/parameters/consistency"}
@@ -2440,7 +2443,15 @@ components:
           required: [projects, next]
           properties:
             next: {type: [string, "null"], description: "The value of `after` that gets the next page"}
-            total: {type: integer, description: "The number of projects that match `search`, on all pages. `@cluster` is not counted"}
+            total: {type: integer, description: "The number of projects that match the query, on all pages. `@cluster` is not counted"}
+            counts:
+              type: object
+              required: [need_person, attention, phases]
+              properties:
+                need_person: {type: integer, description: The projects with any of the reasons in `attention`}
+                attention: {type: object, additionalProperties: {type: integer}}
+                phases: {type: object, additionalProperties: {type: integer}}
+              additionalProperties: false
             ids: {type: array, items: {type: string}, description: "With `only_ids`, the ids of all matching projects"}
             projects:
               type: array
@@ -2508,6 +2519,7 @@ components:
       properties:
         node: {type: string}
         now_ms: {type: integer}
+        no_majority_since_ms: {type: [integer, "null"], description: "Since when this node has had no contact with a majority; null while it has"}
         summary: {type: string, description: "One sentence about the outages and restarts of the period"}
         events: {type: array, items: {$ref: "#/components/schemas/ClusterEvent"}}
         lanes:
@@ -2524,7 +2536,7 @@ components:
                   type: object
                   required: [kind, from_ms, until_ms, text]
                   properties:
-                    kind: {enum: [led, absent, problem]}
+                    kind: {enum: [led, absent, problem, unknown]}
                     from_ms: {type: integer}
                     until_ms: {type: integer}
                     text: {type: string}
@@ -2558,9 +2570,10 @@ components:
       required: [status, summary, faults_left, node, leader, index, cluster_id, insecure, traffic, checkpoint, halted, members]
       properties:
         status: {enum: [healthy, degraded, cold, no_leader, diverged]}
-        verdict: {type: string, description: "As `status`, but `refusing` if the leader accepts no work, and `needs_attention` in place of `healthy` while an outside system fails or a node keeps restarting"}
+        verdict: {type: string, description: "As `status`, but `no_leader` whenever this node has no majority or cannot reach its leader, `refusing` if the leader accepts no work, and `needs_attention` in place of `healthy` while an outside system fails or a node keeps restarting"}
         work: {$ref: "#/components/schemas/WorkVerdict"}
         summary: {type: string, description: The reason in one line}
+        no_majority_since_ms: {type: [integer, "null"], description: "Since when this node has had no contact with a majority; null while it has"}
         faults_left: {type: integer, description: "How many more nodes may fail before the cluster loses its majority"}
         node: {type: string}
         leader: {type: [string, "null"]}
@@ -2622,6 +2635,8 @@ components:
               cluster_hash: {type: [string, "null"]}
               certificate_until: {type: [integer, "null"], description: Seconds since 1970}
               caller_certificate_until: {type: [integer, "null"], description: "The same for the certificate that it shows to callers; null without TLS"}
+              accepted: {type: [integer, "null"], description: "As in `traffic`, for this member; null if it does not say"}
+              accepted_seconds: {type: [number, "null"], description: "The total time that those proposals took"}
               running_s: {type: [integer, "null"], description: "Seconds since its process started; null if it does not say"}
               version: {type: string}
               trust:

@@ -36,7 +36,12 @@ class View:
 
 
 _CLUSTER = View(
-    "project=*&newest=10", (f"/projects?after=&limit=50&search=&{LOCAL}", "/rejections?limit=6&everywhere=true")
+    "project=*&newest=10",
+    (
+        f"/projects?after=&limit=50&{LOCAL}",
+        f"/projects?limit=1&counts=true&{LOCAL}",
+        "/rejections?limit=6&everywhere=true",
+    ),
 )
 _STATECHART = View(
     "project={project}&newest=1",

@@ -37,6 +37,7 @@ CRASH_LOOP_CRASHES = 3
 """A node keeps restarting if it has crashed this often within `CRASH_LOOP_SECONDS`. An alert has the same threshold."""
 HISTORY_DAMAGED_CODE = "history_damaged"
 START_FAILED_CODE = "start_failed"
+REPORTED_OUTAGE_CODE = "reported_outage"
 _UNKNOWN_STOP_TEXT = "ended without a shutdown: it was killed, or its machine or disk failed"
 """A node that exits because it cannot write to its disk cannot record that exit either."""
 
@@ -260,6 +261,10 @@ class EventHistory:
         groups = self._read_corrected([(kind, code) for code in codes])
         return [event for events in groups.values() for event in events]
 
+    def collect_problems(self, code: str) -> dict[int, Event]:
+        """Return the problems with this code by their numbers, with the times that were recorded."""
+        return {number: each for number, each in self._groups[EventKind.PROBLEM, None].items() if each.code == code}
+
     def _read_corrected(self, keys: Iterable[_GroupKey]) -> dict[_GroupKey, list[Event]]:
         """Return groups of events, without those jumps of the clocks that have been undone."""
         corrections_ms = compute_corrections_ms(self._event_offsets_ms, self._offset_ms)
@@ -276,7 +281,9 @@ class EventHistory:
         events = [*earlier[-1:], *later[:1]]
         dropped_before_ms: dict[EventKind, int] = {}
         for (kind, _), group in self._read_corrected(self._groups).items():
-            events += [each for each in group if each.overlaps(since_ms, until_ms)]
+            events += [
+                each for each in group if each.overlaps(since_ms, until_ms) and each.code != REPORTED_OUTAGE_CODE
+            ]
             if len(group) == EVENTS_MAX[kind]:
                 oldest_ms = int(min(self.now_ms, *(each.end_ms for each in group)))
                 if oldest_ms > dropped_before_ms.get(kind, since_ms):

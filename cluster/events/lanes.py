@@ -2,6 +2,7 @@
 
 import math
 from bisect import bisect_right
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from enum import StrEnum, auto
 from itertools import zip_longest
@@ -11,9 +12,11 @@ import msgspec
 from cluster.events.consequences import CUT_OFF_CODES
 from cluster.events.elections import ElectionCause, has_stopped_before
 from cluster.events.event import Event, EventKind, EventState
-from cluster.events.outages import JOINED_GAP_MS_MAX, OUTAGE_CODE
+from cluster.events.outages import JOINED_GAP_MS_MAX, OUTAGE_CODE, Period, subtract_periods
 from cluster.events.problems import NodeProblemCode
 from cluster.events.time_index import index_events
+
+_UNKNOWN_TEXT = "the histories of the nodes that respond cannot tell"
 
 
 class SpanKind(StrEnum):
@@ -21,6 +24,8 @@ class SpanKind(StrEnum):
     ABSENT = auto()
     """In the lane of the cluster, this is an outage."""
     PROBLEM = auto()
+    UNKNOWN = auto()
+    """The histories that are present cannot tell what the cluster, or a node whose history is missing, has done."""
 
 
 class Span(msgspec.Struct, frozen=True):
@@ -38,33 +43,49 @@ class Lane(msgspec.Struct, frozen=True):
 
 
 def build_lanes(
-    events: Sequence[Event], members: Collection[str], since_ms: int, until_ms: int, silent: Collection[str] = ()
+    events: Sequence[Event],
+    members: Collection[str],
+    since_ms: int,
+    until_ms: int,
+    silent: Collection[str] = (),
+    unknown: Sequence[Period] = (),
 ) -> list[Lane]:
     """Build a lane for each member and each former member with events, and a last one for the cluster.
 
-    ``silent`` names those of the ``members`` whose histories are missing.
+    ``silent`` names those of the ``members`` whose histories are missing. Nobody is said to have led in the
+    ``unknown`` periods, and none of the ``silent`` to have been absent then, or to have led during an outage.
     """
     nodes = sorted({*members, *(each.node for each in events if each.node)})
     lanes = {node: Lane(node, []) for node in (*nodes, None)}
-
-    def add(node: str | None, kind: SpanKind, event: Event, at_ms: float, end_ms: float) -> None:
-        from_ms = max(at_ms, since_ms)
-        end_ms = min(end_ms, until_ms)
-        if node in lanes and from_ms <= end_ms:
-            lanes[node].spans.append(Span(kind, int(from_ms), int(end_ms), event.text))
-
+    periods: defaultdict[tuple[str | None, SpanKind], list[Period]] = defaultdict(list)
     absences = [each for each in events if _is_absence(each, members, silent)]
     for election, at_ms, end_ms in _iter_leaderships(events, absences):
-        add(election.node, SpanKind.LED, election, at_ms, end_ms)
+        periods[election.node, SpanKind.LED].append(Period(at_ms, end_ms, election.text))
     # A node without a majority may be the only one that works. If it is the absent one, the others say so.
     shown_absent = {each for each in absences if each.code != NodeProblemCode.NO_MAJORITY}
     for event in events:
+        period = Period(event.at_ms, event.end_ms, event.text)
         if event.code == OUTAGE_CODE or event in shown_absent:
-            add(event.node, SpanKind.ABSENT, event, event.at_ms, event.end_ms)
+            periods[event.node, SpanKind.ABSENT].append(period)
         elif event.kind is EventKind.PROBLEM:
-            add(event.node, SpanKind.PROBLEM, event, event.at_ms, event.end_ms)
+            periods[event.node, SpanKind.PROBLEM].append(period)
             if event.code in (NodeProblemCode.LINK_BROKEN, NodeProblemCode.SLOW_LINK):
-                add(event.subject, SpanKind.PROBLEM, event, event.at_ms, event.end_ms)
+                periods[event.subject, SpanKind.PROBLEM].append(period)
+
+    outages = periods[None, SpanKind.ABSENT]
+    for node, lane in lanes.items():
+        is_silent = node is not None and node in silent
+        gaps = {SpanKind.LED: [*unknown]}
+        if is_silent:
+            gaps = {SpanKind.LED: [*unknown, *outages], SpanKind.ABSENT: [*unknown]}
+        if node is None or is_silent:
+            periods[node, SpanKind.UNKNOWN] = [each._replace(cause=_UNKNOWN_TEXT) for each in unknown]
+        for kind in SpanKind:
+            for period in subtract_periods(periods[node, kind], gaps.get(kind, ())):
+                from_ms = max(period.at_ms, since_ms)
+                end_ms = min(period.until_ms, until_ms)
+                if from_ms <= end_ms:
+                    lane.spans.append(Span(kind, int(from_ms), int(end_ms), period.cause))
     return list(lanes.values())
 
 

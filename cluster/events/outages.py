@@ -90,6 +90,34 @@ def derive_availability(
     )
 
 
+def add_own_knowledge(
+    found: Availability, reported: Sequence[Period], no_majority_since_ms: int | None
+) -> Availability:
+    """Add the outages that a node has ``reported`` earlier, and the time for which it has had no majority.
+
+    That time is unknown unless the histories prove an outage, even if the node has not recorded it as a problem yet.
+    """
+    others = subtract_periods(found.outages, reported)
+    outages = sorted([*reported, *(each for each in others if each.length_ms >= OUTAGE_MS_MIN)])
+    cut_off = [] if no_majority_since_ms is None else [Period(no_majority_since_ms, math.inf, is_certain=False)]
+    unknown = subtract_periods(_join([*found.unknown, *cut_off]), outages)
+    return found._replace(outages=outages, unknown=[each for each in unknown if each.length_ms >= OUTAGE_MS_MIN])
+
+
+def subtract_periods(periods: Iterable[Period], gaps: Iterable[Period]) -> Iterator[Period]:
+    """Yield the parts of the ``periods`` that lie outside all ``gaps``."""
+    index = TimeIndex(gaps, lambda each: (each.at_ms, each.until_ms))
+    for period in periods:
+        overlapping = index.find(period.at_ms, period.until_ms)
+        at_ms = period.at_ms
+        for gap in overlapping:
+            if at_ms < gap.at_ms:
+                yield period._replace(at_ms=at_ms, until_ms=gap.at_ms)
+            at_ms = max(at_ms, gap.until_ms)
+        if at_ms < period.until_ms or not overlapping:
+            yield period._replace(at_ms=at_ms)
+
+
 def build_outage_event(outage: Period, observers: Iterable[str]) -> Event:
     is_ongoing = math.isinf(outage.until_ms)
     length = (

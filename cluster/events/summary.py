@@ -14,14 +14,25 @@ from cluster.events.problems import NodeProblemCode
 
 def summarize_period(availability: Availability, events: Sequence[Event], since_ms: int, until_ms: int) -> str:
     """Summarize the merged ``events`` of a period, as in `3 outages, 3 min 5 s in all; node-2 restarted 8 times`."""
-    unknown_ms = sum(_clip(availability.unknown, since_ms, until_ms))
     if availability.known_since_ms > until_ms:
         return "; ".join(["Whether there were outages is unknown", *_describe_restarts(events, since_ms, until_ms)])
-    is_covered = not unknown_ms and availability.known_since_ms <= since_ms
-    outages = _describe_outages(availability.outages, since_ms, until_ms, is_covered)
-    parts = [outages, *_describe_restarts(events, since_ms, until_ms)]
-    if unknown_ms:
-        parts.append(f"for {format_duration(unknown_ms)}, it is unknown whether the cluster accepted work")
+    lasting = next(
+        (each for each in availability.unknown if each.at_ms <= until_ms and math.isinf(each.until_ms)), None
+    )
+    unknown = _clip((each for each in availability.unknown if each is not lasting), since_ms, until_ms)
+    parts = []
+    if lasting:
+        length = format_duration(until_ms - max(lasting.at_ms, since_ms))
+        parts.append(f"For the last {length}, it is unknown whether the cluster accepted work")
+    if not lasting or _clip(availability.outages, since_ms, until_ms):
+        is_covered = not unknown and availability.known_since_ms <= since_ms
+        parts.append(_describe_outages(availability.outages, since_ms, until_ms, is_covered))
+    parts += _describe_restarts(events, since_ms, until_ms)
+    if unknown:
+        earlier = " before that" if lasting else ""
+        periods = f" in {len(unknown):,} periods" if len(unknown) > 1 else ""
+        length = format_duration(sum(unknown))
+        parts.append(f"for {length}{periods}{earlier}, it is unknown whether the cluster accepted work")
     if availability.known_since_ms > since_ms:
         parts.append("the time before the first recorded election is unknown")
     return "; ".join(parts)

@@ -11,11 +11,12 @@ from cluster.events.event import Event, EventKind
 from cluster.events.history import HistoryExcerpt
 from cluster.events.lanes import build_lanes
 from cluster.events.merging import merge_histories
-from cluster.events.outages import Availability, build_outage_event, derive_availability
+from cluster.events.outages import Availability, Period, add_own_knowledge, build_outage_event, derive_availability
+from cluster.events.reported_outages import read_reported_outages, record_reported_outages
 from cluster.events.summary import summarize_period
 from cluster.http import responses
 from cluster.http.authorisation import requires
-from cluster.http.members import MEMBER_REPORTS
+from cluster.http.members import MEMBER_REPORTS, find_majority_loss_ms
 from cluster.http.request import NODE_APP_KEY, READ_THROTTLE, get_request_context, parse_int_parameter
 from cluster.network.peer_calls import PeerCall
 from cluster.security.callers import AnonymousCaller
@@ -32,9 +33,17 @@ EVENTS_CALL = PeerCall[tuple[int, int], HistoryExcerpt](
 )
 
 
-class _MergedHistories(NamedTuple):
+class _Knowledge(NamedTuple):
+    """Holds all that this node knows about a period."""
+
     histories: dict[str, list[Event]]
     silent: Collection[str]
+    reported: list[Period]
+    no_majority_since_ms: int | None
+
+
+class _MergedHistories(NamedTuple):
+    known: _Knowledge
     events: list[Event]
     availability: Availability
 
@@ -45,14 +54,15 @@ class HistoryMerger:
     def __init__(self) -> None:
         self._last: _MergedHistories | None = None
 
-    def merge(self, histories: dict[str, list[Event]], silent: Collection[str]) -> _MergedHistories:
+    def merge(self, known: _Knowledge) -> _MergedHistories:
         last = self._last
-        if last is None or last.histories != histories or last.silent != silent:
-            events = merge_histories(histories)
-            availability = derive_availability(histories, events, silent)
-            events += (build_outage_event(outage, histories) for outage in availability.outages)
+        if last is None or last.known != known:
+            events = merge_histories(known.histories)
+            derived = derive_availability(known.histories, events, known.silent)
+            availability = add_own_knowledge(derived, known.reported, known.no_majority_since_ms)
+            events += (build_outage_event(outage, known.histories) for outage in availability.outages)
             events.sort(key=lambda each: each.at_ms)
-            last = self._last = _MergedHistories(histories, silent, events, availability)
+            last = self._last = _MergedHistories(known, events, availability)
         return last
 
 
@@ -82,28 +92,39 @@ async def get_events(request: web.Request) -> web.Response:
     period = (since_ms - PERIOD_MARGIN_MS, until_ms + PERIOD_MARGIN_MS)
     excerpts, silent = await request.app[MEMBER_REPORTS].ask_all_members(EVENTS_CALL, period)
     excerpts[history.node] = history.build_excerpt(*period)
+    known = _Knowledge(
+        {member: excerpt.events for member, excerpt in excerpts.items()},
+        silent,
+        read_reported_outages(history) if silent else [],
+        find_majority_loss_ms(node),
+    )
     now_ms = history.now_ms
-    merger = request.app[HISTORY_MERGER]
-    fields = await node.compute(partial(_describe_period, merger, excerpts, silent, hidden, since_ms, until_ms, now_ms))
+    merged = await node.compute(partial(request.app[HISTORY_MERGER].merge, known))
+    # The histories were read for this period, so they may show only a part of an outage that reaches far beyond it.
+    whole = (each for each in merged.availability.outages if period[0] < each.at_ms and each.until_ms < period[1])
+    record_reported_outages(history, whole, has_all_histories=not silent)
+    fields = await node.compute(partial(_describe_period, merged, excerpts, hidden, since_ms, until_ms, now_ms))
     return responses.build_ok_response({"node": history.node, "now_ms": now_ms, **fields})
 
 
 def _describe_period(
-    merger: HistoryMerger,
+    merged: _MergedHistories,
     excerpts: Mapping[str, HistoryExcerpt],
-    silent: Collection[str],
     hidden: Collection[EventKind],
     since_ms: int,
     until_ms: int,
     now_ms: int,
 ) -> dict[str, Any]:
-    merged = merger.merge({member: excerpt.events for member, excerpt in excerpts.items()}, silent)
+    silent = merged.known.silent
     shown = [each for each in merged.events if each.overlaps(since_ms, until_ms) and each.kind not in hidden]
     end_ms = min(until_ms, now_ms)
     return {
+        "no_majority_since_ms": merged.known.no_majority_since_ms,
         "summary": summarize_period(merged.availability, shown, since_ms, end_ms),
         "events": shown,
-        "lanes": build_lanes(merged.events, (*excerpts, *silent), since_ms, end_ms, silent),
+        "lanes": build_lanes(
+            merged.events, (*excerpts, *silent), since_ms, end_ms, silent, merged.availability.unknown
+        ),
         "silent": silent,
         "dropped": [
             {"node": member, "kind": kind, "before_ms": before_ms}

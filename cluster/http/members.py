@@ -16,6 +16,7 @@ from aiohttp import web
 from msgspec.msgpack import Decoder
 
 from cluster.common.versions import find_majority_version, note_other_version
+from cluster.events.event import EventState
 from cluster.events.problems import NodeProblemCode
 from cluster.http import health, responses
 from cluster.http.authorisation import requires
@@ -26,6 +27,8 @@ from cluster.node import election_log
 from cluster.node.cleanup import CleanupProgress
 from cluster.node.election_log import Election
 from cluster.node.fault_tolerance import describe_broken_link
+from cluster.node.health import CATCHING_UP_REASON
+from cluster.node.leader_contact import Isolation
 from cluster.node.node import Node
 from cluster.node.problems import iter_own_problems, list_broken_links
 from cluster.node.verdict import WorkVerdict, judge_work
@@ -33,6 +36,7 @@ from cluster.runtime.clock import run_with_timeout
 from cluster.runtime.version import VERSION
 from cluster.security.certificates import TrustedAuthorities
 from cluster.security.permissions import Permission
+from cluster.telemetry.metrics import TrafficTotals
 
 routes = web.RouteTableDef()
 
@@ -70,6 +74,8 @@ class MemberReport(msgspec.Struct, frozen=True):
     failing_providers: tuple[str, ...] = ()
     running_s: int | None = None
     keeps_restarting: bool = False
+    accepted: int | None = None
+    accepted_seconds: float | None = None
 
 
 MEMBER_REPORT_CALL = PeerCall[str, MemberReport]("/peer/report", None, Decoder(MemberReport))
@@ -109,6 +115,7 @@ class MemberReportCollector:
         self._reports = CachedValue(node, self._request_all_reports)
         self.faults: dict[str, str] = {}
         """Why there is no report of a member."""
+        self.traffic = TrafficTotals()
         self.plugin_data: Callable[[], bytes] = lambda: EMPTY_MSGPACK_MAP
         """Returns the `plugin_data` of this node's report."""
 
@@ -133,6 +140,8 @@ class MemberReportCollector:
             cleanup=cleanup,
             work=judge_work(node),
             running_s=int(node.running_seconds),
+            accepted=self.traffic.accepted,
+            accepted_seconds=self.traffic.seconds,
             keeps_restarting=any(each.code is NodeProblemCode.RESTARTING for each in problems),
             failing_providers=tuple(each.name for each in node.providers if each.problem and health.is_leader(node)),
         )
@@ -263,7 +272,11 @@ async def build_members_body(app: web.Application, *, sees_all_projects: bool) -
         work = leader_report.work
     verdict = status
     summary = format_cluster_summary(node, status, quorum.faults_left)
-    if work.is_refused_by_leader:
+    leader = _find_reachable_leader(node)
+    no_majority_since_ms = find_majority_loss_ms(node)
+    if status != "diverged" and (no_majority_since_ms is not None or (leader is None and status != "cold")):
+        verdict = "no_leader"
+    elif work.is_refused_by_leader:
         verdict = "refusing"
         absences = "" if quorum.all_here else f"; {summary}"
         summary = f"No work is accepted: {work.reason}{absences}"
@@ -280,7 +293,8 @@ async def build_members_body(app: web.Application, *, sees_all_projects: bool) -
         "summary": summary,
         "faults_left": quorum.faults_left,
         "node": node.config.node_id,
-        "leader": node.raft.leader,
+        "leader": leader,
+        "no_majority_since_ms": no_majority_since_ms,
         "term": node.raft.term,
         "elections": election_log.merge_elections(
             election for report in reports.values() for election in report.elections
@@ -296,6 +310,24 @@ async def build_members_body(app: web.Application, *, sees_all_projects: bool) -
         "members": [row for row in found if row["id"] not in joining],
         "joining": [row for row in found if row["id"] in joining],
     }
+
+
+def _find_reachable_leader(node: Node) -> str | None:
+    """Return the leader, unless this node has only a memory of it. A node keeps that until it hears of another."""
+    is_away = any(peer.id == node.raft.leader and not peer.reachable for peer in node.raft.list_peer_statuses())
+    return None if is_away or not node.raft.has_quorum_contact() else node.raft.leader
+
+
+def _lacks_majority(node: Node) -> bool:
+    return node.raft.is_voter and not node.greetings.is_removed and not node.raft.has_quorum_contact()
+
+
+def find_majority_loss_ms(node: Node) -> int | None:
+    """Return since when this member has had no contact with a majority, or None if it has that contact."""
+    if not _lacks_majority(node):
+        return None
+    recorded = node.events.collect_problems(NodeProblemCode.NO_MAJORITY).values()
+    return next((each.at_ms for each in recorded if each.state is EventState.ONGOING), node.events.now_ms)
 
 
 def _describe_license(node: Node) -> dict[str, Any] | None:
@@ -318,10 +350,15 @@ def format_cluster_summary(node: Node, status: str, faults_left: int) -> str:
         return f"Nothing is accepted: {node.checkpoints.halted}"
     if node.greetings.is_removed:
         return f"This node was {node.health.reason}"
+    if _lacks_majority(node):
+        implied = (CATCHING_UP_REASON, Isolation.FROM_MAJORITY.value)
+        reasons = [missing, *(each for each in node.health.unready_reasons if each not in implied)]
+        parts = ["Nothing can be written here until a majority is connected", *filter(None, reasons)]
+        return "; ".join([*parts, "start or reconnect the other nodes"])
     if status == "cold":
         return f"This node is catching up: {node.health.reason}"
-    if status == "no_leader":
-        return f"Nothing can be written until a majority is connected{missing and f'; {missing}'}"
+    if _find_reachable_leader(node) is None:
+        return f"Nothing can be written here until a leader is known{missing and f'; {missing}'}"
     noun = "nodes" if faults_left > 1 else "node"
     spare = f"{faults_left} more {noun} may fail" if faults_left else "no node may fail"
     if status == "healthy" and (settings := node.peer_checks.differing_settings()):

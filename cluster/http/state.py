@@ -16,6 +16,7 @@ from cluster.http import earlier, responses
 from cluster.http.authorisation import requires
 from cluster.http.bodies.projects import build_project_row, select_page
 from cluster.http.bodies.state import build_state_fields, encode_state_chunks, parse_projection
+from cluster.http.project_categories import CATEGORY_INDEX, count_categories, parse_category_filter
 from cluster.http.project_status import STATUS_READER
 from cluster.http.request import (
     LINEARIZABLE,
@@ -173,19 +174,29 @@ async def get_projects(request: web.Request) -> web.Response:
     """Respond with one page of the caller's projects, each with its current hash, phases and status.
 
     The page begins after the project id in the query parameter `after`. With the parameter `search`, list only the
-    projects whose id contains its value. With `only_ids`, list just their ids, but all of them.
+    projects whose id contains its value. With `only_ids`, list just their ids, but all of them. `attention` and `phase`
+    select projects by their status, and `counts` counts all projects by the same criteria.
     """
     node = request.app[NODE_APP_KEY]
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
     after = request.query.get("after", "")
     if after:
         project_id(after)
+    wanted = parse_category_filter(request.query.get("attention", ""), request.query.get("phase", ""), node.chart)
     await wait_for_requested_consistency(request)
     scope = get_request_context(request).scope
     visible = node.machine.project_ids() if scope.is_all else sorted(filter(node.machine.has_project, scope.names))
+    counts = {}
+    if parse_bool_parameter(request, "counts"):
+        counts["counts"] = count_categories((await request.app[CATEGORY_INDEX].read(visible)).values())
+    if wanted.attention or wanted.phase:
+        projects = await request.app[CATEGORY_INDEX].read(visible)
+        visible = [name for name, categories in projects.items() if wanted.selects(categories)]
     if parse_bool_parameter(request, "only_ids"):
         ids, paging = select_page(visible, request.query.get("search", ""), after, max(1, len(visible)))
-        return responses.build_ok_response({"projects": [], "ids": ids, **paging, **build_read_origin_fields(request)})
+        return responses.build_ok_response(
+            {"projects": [], "ids": ids, **paging, **counts, **build_read_origin_fields(request)}
+        )
     names, paging = select_page(visible, request.query.get("search", ""), after, limit)
     rows, seen = [], build_read_origin_fields(request)  # read first, so that a reader misses nothing after this index
     for name in names:
@@ -193,4 +204,4 @@ async def get_projects(request: web.Request) -> web.Response:
         project = await request.app[STATUS_READER].read(name)
         if project is not None:
             rows.append(build_project_row(node.chart, project, node.machine.registry, node.clock.wall_us() // 1000))
-    return responses.build_ok_response({"projects": rows, **paging, **seen})
+    return responses.build_ok_response({"projects": rows, **paging, **counts, **seen})

@@ -3,7 +3,7 @@
 from cluster.events.event import Event, EventKind, EventState
 from cluster.events.lanes import build_lanes
 from cluster.events.merging import merge_histories
-from cluster.events.outages import Period, build_outage_event, derive_availability
+from cluster.events.outages import Period, add_own_knowledge, build_outage_event, derive_availability
 from cluster.events.summary import summarize_period
 
 
@@ -101,7 +101,7 @@ def test_a_period_within_an_outage_counts_only_its_own_part_and_no_later_restart
 def test_a_minority_cannot_know_whether_the_others_serve():
     events = [*FIRST, problem("a", "no_majority", "a", 940)]
     assert describe(events, silent=["b", "c"]) == (
-        "No known outage; for 1 min, it is unknown whether the cluster accepted work",
+        "For the last 1 min, it is unknown whether the cluster accepted work",
     )
     assert describe(events)[1] == "had an outage, ongoing: its leader a had no contact with a majority"
 
@@ -174,3 +174,27 @@ def test_handovers_in_quick_succession_are_no_outage():
 def test_no_leader_is_blamed_if_all_nodes_were_cut_off():
     events = [*FIRST, *(problem(node, "no_majority", node, 100, 130) for node in "abc")]
     assert describe(events)[1] == "had an outage, for 30 s: no node had contact with a majority"
+
+
+def test_separate_unknown_periods_are_not_called_one():
+    events = [*FIRST, *(problem("b", "no_majority", "b", at, at + 20) for at in (100, 200))]
+    assert describe(events, silent="ac")[0] == (
+        "No known outage; for 40 s in 2 periods, it is unknown whether the cluster accepted work"
+    )
+
+
+def test_nobody_leads_in_an_unknown_time_or_in_an_outage_that_was_reported_earlier():
+    histories = {"b": [FIRST[1], problem("b", "no_majority", "b", 100, 141), problem("b", "unreachable", "a", 900)]}
+    merged = merge_histories(histories)
+    reported = [Period(99_000, 140_000, "a and c were down")]
+    availability = add_own_knowledge(derive_availability(histories, merged, "ac"), reported, 901_000)
+    assert summarize_period(availability, merged, 10_000, 1000_000) == (
+        "For the last 1 min 40 s, it is unknown whether the cluster accepted work; 1 outage of 41 s"
+    )
+    merged += (build_outage_event(each, histories) for each in availability.outages)
+    a, _, _, cluster = build_lanes(merged, list("abc"), 0, 1000_000, list("ac"), availability.unknown)
+    spans = [[(each.kind, each.from_ms // 1000, each.until_ms // 1000) for each in lane.spans] for lane in (a, cluster)]
+    assert spans == [
+        [("led", 5, 99), ("led", 140, 900), ("unknown", 900, 1000)],
+        [("absent", 99, 140), ("unknown", 900, 1000)],
+    ]

@@ -4,6 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from cluster.events.event import Event, EventKind
+from cluster.events.outages import Period
+from cluster.events.reported_outages import read_reported_outages, record_reported_outages
 from swoosh.client import Key
 from swoosh.client.tokens import create_read_token
 from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
@@ -65,3 +68,35 @@ async def test_the_verdict_is_not_just_healthy_while_a_node_keeps_restarting(nod
     body = (await ask.get("/members")).body
     assert (body["status"], body["verdict"]) == ("healthy", "needs_attention")
     assert body["summary"].endswith("; n1 keeps restarting")
+
+
+@pytest.mark.parametrize("has_caught_up", [True, False])
+async def test_a_node_without_a_majority_names_no_leader_and_keeps_the_outages_it_has_reported(
+    node, ask, has_caught_up
+):
+    now = node.events.now_ms
+    node.events.add(Event(kind=EventKind.ELECTION, code="start", node="n2", term=1, text="t", at_ms=now - 900_000))
+    for length in (30_000, 41_000):
+        outage = Period(now - 500_000, now - 500_000 + length, "all nodes were down")
+        record_reported_outages(node.events, [outage], has_all_histories=True)
+    record_reported_outages(node.events, [outage._replace(cause="a guess")], has_all_histories=False)
+    assert read_reported_outages(node.events) == [outage]
+    node.raft.leader = "n2"
+    node.raft.down = {"n2", "n3"}
+    node.has_caught_up = has_caught_up
+
+    members = (await ask.get("/members")).body
+    assert (members["verdict"], members["leader"]) == ("no_leader", None)
+    assert members["summary"].endswith("n2 and n3 cannot be reached; start or reconnect the other nodes")
+    found = (await ask.get("/members/events")).body
+    assert now <= members["no_majority_since_ms"] <= found["no_majority_since_ms"] <= found["now_ms"]
+    assert found["summary"].startswith("For the last ") and "1 outage of 41 s" in found["summary"]
+    assert [each["code"] for each in found["events"]] == ["start", "outage"]
+
+
+async def test_a_leader_that_cannot_be_reached_is_not_said_to_lead(node, ask):
+    node.raft.leader = "n3"
+    node.raft.down = {"n3"}
+    body = (await ask.get("/members")).body
+    assert (body["verdict"], body["leader"], body["no_majority_since_ms"]) == ("no_leader", None, None)
+    assert body["summary"] == "Nothing can be written here until a leader is known; n3 cannot be reached"

@@ -31,11 +31,11 @@ def events(connection: CommandConnection, since: ParsedTime | None, until: Parse
     """Show what has happened: outages, stops, elections, problems and operations.
 
     The command merges the histories of all nodes that respond, and names the nodes that do not. The address of one node
-    is enough, even if the cluster has no leader. With the key of an operator or admin, the command also shows refused
-    credentials.
+    is enough, even if the cluster has no leader. If that node has no majority, the first line says since when. With the
+    key of an operator or admin, the command also shows refused credentials.
 
     The list leaves out problems that last less than about two seconds, and what has happened within a project. If the
-    histories that are present cannot tell whether there was an outage, the first line calls that time unknown. "For at
+    histories that are present cannot tell whether there was an outage, the summary calls that time unknown. "For at
     least" means that no node could see the problem end, for example because its observer stopped. Options take
     durations such as 90s, 2min or 1h30min.
 
@@ -58,6 +58,9 @@ def events(connection: CommandConnection, since: ParsedTime | None, until: Parse
     if connection.is_json_output:
         print_json(found)
         return
+    if (cut_off_ms := found.get("no_majority_since_ms")) is not None:
+        node = to_plain_text(found["node"]).plain
+        click.echo(f"{node} has had no contact with a majority since {format_local_time(cut_off_ms * 1000)}.")
     click.echo(f"{to_plain_text(found['summary']).plain}.")
     for line in _format_events(found["events"]):
         click.echo(to_plain_text(line).plain)

@@ -28,12 +28,17 @@ def build_status_fields(
     return {"condition": status.condition, "waiting_for": status.waiting_for}
 
 
+def collect_phases(regions: state.Regions) -> dict[str, str]:
+    """Return the phase of each region that is in use, by the region's served name."""
+    names = state.SERVED_REGION_NAMES[type(regions)]
+    in_use = state.get_regions_in_use(regions).items()
+    return {names[name]: region.phase for name, region in in_use if isinstance(region, state.StateRegion)}
+
+
 def build_project_row(
     chart: Chart, project: ProjectOutline, registry: SharedRegistry, now_ms: int
 ) -> dict[str, object]:
     """Describe a project by its hashes, phases and status."""
-    names = state.SERVED_REGION_NAMES[type(project.regions)]
-    regions = ((names[name], region) for name, region in state.get_regions_in_use(project.regions).items())
     return {
         "project": project.id,
         "state_hash": project.state_hash,
@@ -41,6 +46,6 @@ def build_project_row(
         "record_hash": project.wal_head,
         "hlc_last": project.regions.hlc_last.hlc,
         "quarantined": project.quarantined,
-        "phases": {served: region.phase for served, region in regions if isinstance(region, state.StateRegion)},
+        "phases": collect_phases(project.regions),
         **build_status_fields(chart, project.id, project.regions, registry, now_ms),
     }

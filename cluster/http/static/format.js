@@ -64,6 +64,11 @@ export function time(milliseconds, options = {}) {
   return element("time", { datetime: then.toISOString() }, timeText(milliseconds, options));
 }
 
+/** The sentence with which a node that has no majority begins, as in `swoosh events`. */
+export function noMajorityText(node, sinceMs) {
+  return `${node} has had no contact with a majority since ${timeText(sinceMs)}.`;
+}
+
 /** The <time> of a step, from microseconds. It is rounded up, so that the state at that time includes the step. */
 export function stepTime(microseconds) {
   return time(Math.ceil(microseconds / 1000), { isExact: true });

@@ -30,7 +30,7 @@ export function isKnownSigner(text) {
 
 /** A text in which each registered key is replaced by its name. */
 export function withNames(text) {
-  return text.replaceAll(/hmmm:pubkey:[\w+/=-]+/g, (principal) => names[principal]?.Name ?? principal);
+  return text.replaceAll(/hmmm:pubkey:ed25519:[\w+/=-]+/g, (principal) => names[principal]?.Name ?? principal);
 }
 
 export function nameOf(principal) {

@@ -1,7 +1,7 @@
 // Shows a project's condition and what it waits for, as the node has worked them out.
 
 import { element } from "./dom.js";
-import { duration } from "./format.js";
+import { duration, words } from "./format.js";
 import { command } from "./ui.js";
 
 const PEOPLE = ["operator", "admin", "policy signer"];
@@ -9,6 +9,19 @@ const PEOPLE = ["operator", "admin", "policy signer"];
 /** Whether a project is held or degraded. */
 export function isImpaired({ condition }) {
   return condition === "held" || condition === "degraded";
+}
+
+/** Where a project stands, in a few words: what holds it up, else the phases that matter now. `regions` have the reasons. */
+export function standing(phases) {
+  if (phases.Retention === "ERASED") return { text: words(phases.Retention), isHeld: false, regions: [] };
+  const holds = { Policy: ["QUARANTINED"], Pause: ["PAUSED"], License: ["EXPIRED"], Recovery: ["RECOVERY"] };
+  const held = Object.keys(holds).filter((region) => holds[region].includes(phases[region]));
+  if (phases.Lifecycle !== "TERMINATED" && held.length) {
+    return { text: held.map((region) => words(phases[region])).join(", "), isHeld: true, regions: held };
+  }
+  const active = { BOOT: ["Boot"], PROJECT_LIFECYCLE: ["Ingestion", "Council", "Environment"], EXECUTION: ["Execution"] };
+  const text = (active[phases.Lifecycle] ?? []).map((region) => `${region}: ${words(phases[region])}`).join(", ");
+  return { text: text || words(phases.Lifecycle), isHeld: false, regions: ["Lifecycle"] };
 }
 
 /** Whether this is the wait that `swoosh pause` begins. It leaves the project's phases as they are. */

@@ -19,9 +19,10 @@ export function goTo(href) {
   else location.assign(href);
 }
 
-/** The address of the cluster view, with the period of its timeline. */
-export function clusterHref(query) {
-  return withQuery(CLUSTER, query);
+/** The address of the cluster view, with some changes to its timeline's period or to its filter for projects. */
+export function clusterHref(changes) {
+  const { view, query } = parse(location.hash);
+  return withQuery(CLUSTER, { ...(view === "cluster" && query), ...changes });
 }
 
 export function taskHref(project, task, tab = null, query = {}) {

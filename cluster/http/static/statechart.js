@@ -9,9 +9,8 @@ import { brief, stepTime, words } from "./format.js";
 import { acceptedItem, fill, refusedItem, row } from "./lists.js";
 import { forgetNames, learnNames, nameOf } from "./names.js";
 import { local, read } from "./node.js";
-import { standing } from "./overview.js";
 import { isPast, leavePast, listenToSlider, lookBack, reachTo, returnToNow } from "./past.js";
-import { awaitedItem, isAgentsPause, isImpaired } from "./project-status.js";
+import { awaitedItem, isAgentsPause, isImpaired, standing } from "./project-status.js";
 import { historyHref } from "./routes.js";
 
 const GAP_MS = 5_000; // a busy node shall not notice its readers

@@ -90,7 +90,7 @@ async def test_steps_are_paged_and_filtered_and_a_quarantine_names_its_finding(p
         await page.get_by_role("link", name="Who quarantined it").click()
         await expect(steps).to_have_text(["65. POLICY_BREACHED"])
         await steps.click()
-        await expect(page.locator("#record")).to_contain_text(re.compile("Signerprovider.*private-key at a.py:1"))
+        await expect(page.locator("#record")).to_contain_text(re.compile("provider holds .*private-key at a.py:1"))
         await expect(page.locator("#step-changes")).to_contain_text("this node keeps no earlier states")
         await assert_accessible(page)
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 
 import pytest
 from playwright.async_api import expect
@@ -144,7 +145,7 @@ async def test_several_briefs_go_on_when_another_repository_takes_the_name(site,
 
 
 async def test_the_page_opens_without_a_leader_and_goes_on_with_one(found, machine, page, watch):
-    watch.expect("503")
+    watch.expect("503", "ERR_INCOMPLETE_CHUNKED")
     cluster = found()
     cluster.start()
     survivor = await cluster.wait_until_ready()
@@ -155,11 +156,26 @@ async def test_the_page_opens_without_a_leader_and_goes_on_with_one(found, machi
     await open_page(page, ada, options, ada.home)
     for _ in range(2):
         await expect(page.locator("#timeline-summary")).to_contain_text("unknown whether the cluster accepted work")
+        await expect(page.locator("#summary")).to_contain_text(f"{survivor} has had no contact with a majority since")
+        await expect(page.locator("#term")).to_contain_text("without a leader")
+        await expect(page.locator("#lanes [data-key=cluster] .unknown")).to_be_visible()
         await expect(
-            page.locator(f"#lanes [data-key={survivor}]").get_by_title("no contact with a majority")
+            page.locator(f"#lanes [data-key={survivor}]").get_by_title("no contact with a majority").last
         ).to_be_visible()
         await expect(page.get_by_role("rowheader", name=others[0])).to_be_visible()
         await page.reload()
     cluster.start(*others)
-    await expect(page.locator("#timeline-summary")).to_contain_text("outage of")
+    await expect(page.locator("#timeline-summary")).to_contain_text(re.compile(r"^\d outages?\b"))
+    await expect(page.locator("#events li", has_text="had an outage").first).not_to_contain_text("ongoing")
+
+    cluster.kill(*others)
+    await asyncio.to_thread(cluster.stop, survivor)
+    cluster.start(survivor)
+    await cluster.wait_until_nodes_respond(survivor)
+    await page.reload()
+    await expect(page.locator("#status")).to_have_text("No leader")
+    said = f"^{survivor} has had no contact with a majority since .*\\sFor the last .*; \\d outages?\\b"
+    await expect(page.locator("#timeline-summary")).to_contain_text(re.compile(said))
+    await expect(page.locator("#projects")).to_contain_text("when this node has caught up")
+    assert re.match(said, (await asyncio.to_thread(cluster.run_cluster_command, "events", via=[survivor])).stdout)
     await page.close()

@@ -298,6 +298,49 @@ async def test_only_a_node_that_does_not_answer_is_called_silent(page, context, 
         await shows(page, "#status", "No response")
 
 
+async def test_a_node_that_hangs_is_not_called_live_or_healthy(page, context):
+    async with serving(BoardNode.with_tasks(1), context) as url:
+        await page.clock.install()
+        await page.route("**/watch?*", lambda route: None)
+        await page.goto(f"{url}#/cluster")
+        await shows(page, "#connection", "Live")
+        await page.route("**/members", lambda route: None)
+        await page.clock.fast_forward(4_500)
+        await shows(page, "#connection", re.compile(r"As of .*, \d+s ago"))
+        await expect(page).not_to_have_title("Healthy – SWOOSH")
+        await shows(page, "#summary", "try the page of n2 or n3")
+        await page.unroute("**/members")
+        async with page.expect_response("**/members"):
+            await go(page, "/default")
+        await page.route("**/members", lambda route: None)
+        await shows(page, "#banners", "What you see is from ")
+
+
+async def test_projects_that_need_a_person_are_counted_and_listed(page, context):
+    node = BoardNode.with_tasks(0)
+    node.begins("zeta")
+    node.does("zeta", "CONTROL_PAUSED", {"reason": MARKUP})
+    node.does("atlas", "AGENTS_PAUSED", {})
+    listed = page.locator("#projects li a")
+    async with serving(node, context) as url:
+        await page.set_viewport_size({"width": 320, "height": 700})
+        await page.goto(f"{url}#/cluster?hours=1")
+        await shows(page, "#attention", "2 projects need a person")
+        await page.get_by_role("link", name="2 paused").press("Enter")
+        await expect(listed).to_have_text(["atlas", "zeta"])
+        await expect(page.locator("#projects ol")).to_be_in_viewport()
+        await expect(page.locator("#projects li .bad")).to_contain_text(["its agents' pause", MARKUP])
+        await page.get_by_label("Filter projects by phase").select_option("Pause:PAUSED")
+        await page.get_by_label("Search projects by id").fill("ze")
+        await expect(page).to_have_url(f"{url}#/cluster?hours=1&attention=paused&phase=Pause%3APAUSED&q=ze")
+        await expect(listed).to_have_text(["zeta"])
+        assert await page.evaluate("document.documentElement.scrollWidth") == 320
+        await assert_accessible(page)
+        await page.go_back()
+        await expect(page.get_by_label("Search projects by id")).to_have_value("")
+        await expect(listed).to_have_text(["atlas", "zeta"])
+
+
 async def test_a_list_that_could_not_be_read_is_not_called_empty(page, context, watch):
     watch.expect("ERR_FAILED")
     async with serving(UnreplicatedNode(), context) as url:
