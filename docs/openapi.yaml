@@ -2832,6 +2832,8 @@ components:
           required: [shown, counts, finished, queue]
           properties:
             shown: {type: array, items: {type: string}, description: "The ids of the requested tasks. `tasks` also has the tasks named in their `After` and `FailsWith`. If a requested task has had a merge conflict, `tasks` also has every other unfinished task that has had one"}
+            seen: {type: object, additionalProperties: {type: string}, description: "The mark of each task that the parameter `tasks` names. A step that sends it as `seen` is refused if its subject has changed"}
+            rules_seen: {type: string, description: "The mark of the pause and the budgets, for `AGENTS_RESUMED` and `BUDGETS_SET`"}
             counts: {type: object, additionalProperties: {type: integer}, description: "The number of tasks in each state, on the whole board"}
             finished: {type: integer, description: "How many tasks of the whole board are merged, dropped, or accepted without a commit"}
             removed: {type: integer, description: "How many of those were removed after the retention period. They are not in `counts`, and are shown only if `tasks` names them"}
@@ -4583,6 +4585,7 @@ components:
         "text": {"type": "string", "maxLength": 65536, "description": "The whole new instructions, as free text. An empty or missing value erases the current text."}
         "outside": {"type": "boolean", "description": "Whether a stranger may have written the title or the text. Once true, it stays true."}
         "issue": {"anyOf": [{"$ref": "#/components/schemas/IssueDetailsInput"}, {"type": "null"}], "description": "The issue's current labels and priority at the forge; null keeps the recorded ones. It is ignored if the task has no `Issue`."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the revision. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "parser", "title": "Write the GeoJSON parser", "text": "Read points, lines and polygons."}]
 
@@ -4642,6 +4645,7 @@ components:
       required: ["tasks"]
       properties:
         "tasks": {"type": "array", "items": {"$ref": "#/components/schemas/TaskRevisionInput"}, "minItems": 1, "maxItems": 1000, "description": "Your changes, with at most one item for each task. A proposal may have only 1,000 fields and list items in all, so about 330 items fit if each has just an id and one change."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the revision. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"tasks": [{"id": "renderer", "title": "Draw the map as SVG", "priority": 1}]}]
 
@@ -4931,6 +4935,7 @@ components:
         "until_ms": {"type": "integer", "minimum": 0, "maximum": 9007199254740991, "description": "For `unavailable`, when the agent expects to work again, in milliseconds since 1970. 0 means unknown."}
         "attempt": {"anyOf": [{"$ref": "#/components/schemas/AttemptReportInput"}, {"type": "null"}], "description": "Your report about the attempt that ends here, or null for none. Only the claim's owner may send one."}
         "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the attempt. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "parser", "outcome": "question", "reason": "Should the parser accept 3D coordinates?", "attempt": {"number": 1, "wrote": false}}]
 
@@ -4974,6 +4979,7 @@ components:
         "task": {"type": "string", "description": "The id of a `STUCK` task whose `Wait.Outcome` is `question`: a key of `Tasks.Entries`."}
         "answer": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Your answer to the question in `Tasks.Entries[task].Wait.Reason`, as free text."}
         "for_all": {"type": "boolean", "description": "Whether the agents of every task get the answer. It is then also added to `Tasks.Rules.Answers`."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the question. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "parser", "answer": "Yes, but ignore the altitude."}]
 
@@ -5010,6 +5016,7 @@ components:
         "tasks": {"type": "array", "items": {"$ref": "#/components/schemas/TaskDraftInput"}, "maxItems": 50, "description": "Only for an operator's approval of a goal's plan: the tasks to add instead of `Tasks.Entries[task].Goal.Proposal`. If it is empty, the proposed tasks are added, but their acceptance commands are not run."}
         "comments": {"type": "array", "items": {"$ref": "#/components/schemas/LineCommentInput"}, "maxItems": 50, "description": "Your comments on lines or files, for the next attempt. Only a rejection may have any."}
         "report": {"$ref": "#/components/schemas/StepReportInput", "description": "The whole text, if the other inputs have only its beginning, and the artifacts. It may have 458752 bytes as canonical JSON. It is stored beside the state, and `GET /reports/{seq}` returns it."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the submission. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "verdict": "approve", "reason": "The tests cover both shapes."}]
 
@@ -5048,6 +5055,7 @@ components:
       properties:
         "task": {"type": "string", "description": "The id of a `DONE` or `ACCEPTED` task that has `Unpushed`: a key of `Tasks.Entries`."}
         "commit": {"type": "string", "description": "The submitted commit. Copy it from `Tasks.Entries[task].Commit`."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the submission. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "parser", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24"}]
 
@@ -5144,7 +5152,7 @@ components:
       type: "object"
       required: ["task", "reason"]
       properties:
-        "task": {"type": "string", "description": "The id of a task that is neither `OPEN` nor `CLAIMED`: a key of `Tasks.Entries`."}
+        "task": {"type": "string", "description": "The id of a task that is neither `OPEN` nor `CLAIMED`, or whose `Wait.Outcome` is `blocked`: a key of `Tasks.Entries`."}
         "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the task is reopened, as free text for the next attempt."}
         "failed": {"type": "boolean", "description": "Whether to count a failed attempt. If an operator sets neither this nor `conflict`, the task's failures are reset."}
         "commit": {"type": "string", "description": "A copy of `Tasks.Entries[task].Commit`, to reopen the task only while that commit is accepted and not merged. Empty sets no such condition."}
@@ -5153,6 +5161,7 @@ components:
         "fails_with": {"type": "string", "description": "The id of a merged task in `Tasks.Entries` together with which the commit fails the check, although it passes alone, or empty. Send it only with `failed`."}
         "cause": {"type": "string", "description": "The kind of conflict: `files`, `discarded_work`, `dropped_base`, `pushed_commits`, or empty. It requires `conflict` and `against`, and a repeat with the same `against` counts as a failed attempt."}
         "against": {"type": "string", "description": "The full git hash of the other commit, required with `cause` and otherwise empty. It is the target branch's oldest change to the files that the submission lacks (`files`), the discarded tip (`discarded_work`), the base that the branch lacks (`dropped_base`), or a person's commit in the pull request (`pushed_commits`)."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the attempt. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "parser", "reason": "The work conflicts with the target branch.", "commit": "9d2c6fa15a47f1c9b2d04e8609d8b75ae80b6d24", "conflict": true, "files": ["atlas/parser.py"]}]
 
@@ -5172,6 +5181,7 @@ components:
         "task": {"type": "string", "description": "The id of a task that is neither `MERGED` nor `DROPPED`: a key of `Tasks.Entries`."}
         "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the task is no longer wanted, as free text."}
         "failed": {"type": "boolean", "description": "Leave it out. It counts only in statecharts 3 and 4, which also use these inputs to give a task back."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the attempt. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "renderer", "reason": "A library will draw the map."}]
 
@@ -5190,6 +5200,7 @@ components:
       properties:
         "task": {"type": "string", "description": "The id of an `OPEN` or `CLAIMED` task: a key of `Tasks.Entries`."}
         "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why you stop the task, as free text."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the attempt. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "parser", "reason": "The file format is about to change."}]
 
@@ -5259,6 +5270,7 @@ components:
         "attempt": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of the running attempt. Copy it from `Tasks.Entries[task].Claims`."}
         "number": {"type": "integer", "minimum": 0, "maximum": 2147483647, "description": "The number of the request. Copy it from `Tasks.Entries[task].Request.Number`."}
         "answer": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "The `Id` of one of `Tasks.Entries[task].Request.Choices`, or free text if there are none."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the question. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "parser", "attempt": 1, "number": 1, "answer": "allow"}]
 
@@ -5284,6 +5296,7 @@ components:
       properties:
         "task": {"$ref": "#/components/schemas/BudgetLimitsInput", "description": "Your budget for each task, over its attempts and reviews. It replaces both limits, so `{}` removes it."}
         "day": {"$ref": "#/components/schemas/BudgetLimitsInput", "description": "Your budget for the project on each day in UTC. It replaces both limits, so `{}` removes it."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the budgets. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": {"tokens": 2000000}, "day": {"cost_micros": 50000000}}]
 
@@ -5314,17 +5327,27 @@ components:
     AgentsResumedInputs:
       description: "Stands for a transition without inputs. Send `{}`, or leave the inputs out."
       type: "object"
-      properties: {}
+      properties:
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the pause. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{}]
 
     AgentsResumedStep:
-      description: "Ends the pause, so that agents may claim tasks again. It is signed by the role operator."
+      description: "Ends the pause, so that agents may claim tasks again. Agents that have paused after an error try again at once. It is signed by the role operator."
       type: "object"
       required: ["transition"]
       properties:
         "transition": {"type": "string", "enum": ["AGENTS_RESUMED"]}
         "inputs": {"anyOf": [{"$ref": "#/components/schemas/AgentsResumedInputs"}, {"type": "null"}]}
+
+    PoolPauseInput:
+      description: "Says why the agents of a pool have paused, and for how long."
+      type: "object"
+      required: ["reason"]
+      properties:
+        "reason": {"type": "string", "minLength": 1, "maxLength": 4096, "description": "Why the agents have paused, as free text."}
+        "until_ms": {"type": "integer", "minimum": 0, "maximum": 253402300799999, "description": "When they will try again, in milliseconds since 1970. 0 means that it is unknown."}
+      additionalProperties: false
 
     AgentsPresentInputs:
       description: "Announces the signer's pool of agents, and replaces that signer's previous announcement."
@@ -5338,6 +5361,7 @@ components:
         "labels": {"type": "array", "items": {"type": "string", "minLength": 1, "maxLength": 128}, "maxItems": 8, "description": "Labels of your choice. The pool takes only tasks whose labels are all among these."}
         "available": {"type": "boolean", "description": "False while the agents wait for a login, or for a usage limit to end. The default is `true`."}
         "heartbeats": {"type": "boolean", "description": "True if you renew the lease with facts of the kind `heartbeat`, which leave no record. The first is due within `lease_ms`."}
+        "pause": {"anyOf": [{"$ref": "#/components/schemas/PoolPauseInput"}, {"type": "null"}], "description": "Why the agents are not available, for people to read. Null gives no reason."}
       additionalProperties: false
       examples: [{"kind": "claude", "role": "work", "lease_ms": 60000, "size": 3}]
 
@@ -5823,6 +5847,7 @@ components:
         "events": {"type": "object", "additionalProperties": {"type": "integer", "minimum": 0, "maximum": 253402300799999}, "maxProperties": 200, "description": "Maps your stable id for each forge event with the command, such as `comment-17`, to its time at the forge in milliseconds since 1970. Send at least one, and none that `Tasks.Entries[task].Handled` covers."}
         "reason": {"type": "string", "maxLength": 4096, "description": "The person's text, which may be empty only for `nothing`. To answer a request with choices, send the `Id` of one."}
         "state": {"type": "string", "description": "The state that the task must still be in, copied from `Tasks.Entries[task].State`: `OPEN`, `CLAIMED`, `DONE`, `ACCEPTED`, `MERGED`, `STUCK` or `DROPPED`. Empty means any."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the question. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "parser", "action": "retry", "by": "gitea:grace", "reason": "Make it smaller.", "events": {"comment-33": 1767621600000}, "state": "STUCK"}]
 
@@ -5960,6 +5985,7 @@ components:
         "task": {"type": "string", "description": "Is the id of the brief on the board."}
         "criterion": {"type": "string", "description": "Is the criterion's id, from the brief's accepted plan."}
         "reason": {"type": "string", "minLength": 1, "maxLength": 1000, "description": "Says what the person has seen. The planner and the next verifier get it."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the verification. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "brief", "criterion": "draws", "reason": "The map stays empty for polygons."}]
 
@@ -7304,7 +7330,7 @@ components:
         "Role": {"type": "string", "description": "`work` or `review`."}
         "Agent": {"type": "string", "description": "The name that the agent gave itself."}
         "Owner": {"type": "string", "description": "The agent's principal."}
-        "Outcome": {"type": "string", "description": "`submitted`, `failed`, `blocked`, `question`, `unavailable`, `interrupted` or `conflict`. `submitted` later becomes `failed` or `conflict` if the work is rejected or cannot be merged. It stays after a person's review at the forge."}
+        "Outcome": {"type": "string", "description": "`submitted`, `failed`, `blocked`, `question`, `unavailable`, `interrupted` or `conflict`. `submitted` later becomes `failed` or `conflict` if the work is rejected or cannot be merged. It stays after an operator's rejection, and after a person's review at the forge."}
         "StartedMs": {"type": "integer", "description": "When the attempt began, in ms since 1970."}
         "EndedMs": {"type": "integer", "description": "When its end was recorded, in ms since 1970."}
         "Cause": {"type": "string", "description": "Why the agent was unavailable or interrupted: `login`, `limit`, `outage`, `machine`, `unknown`, `stopped`, `sleep`, `lease`, `budget` or `pause`. Empty if there is no such cause."}
@@ -7815,6 +7841,14 @@ components:
         "Total": {"$ref": "#/components/schemas/UsageTotalState", "description": "All usage of the project, including that of days which are no longer listed."}
         "Days": {"type": "object", "additionalProperties": {"$ref": "#/components/schemas/UsageTotalState"}, "description": "The usage on each of the latest 31 days that had any, by the date in UTC, such as `2026-01-31`."}
 
+    PoolPauseState:
+      description: "Says why the agents of a pool have paused by themselves, and for how long."
+      type: "object"
+      required: ["Reason", "UntilMs"]
+      properties:
+        "Reason": {"type": "string", "description": "The reason as text, such as the error of the agents' command."}
+        "UntilMs": {"type": "integer", "description": "When the agents try again, in ms since 1970, unless AGENTS_RESUMED ends the pause. 0 if they wait for their machine or their budget instead."}
+
     AgentPoolState:
       description: "Describes a pool of agents of one kind and role, as it has announced itself with AGENTS_PRESENT."
       type: "object"
@@ -7827,6 +7861,7 @@ components:
         "Labels": {"type": "array", "items": {"type": "string"}, "description": "The pool's labels. Its agents take only tasks whose labels are all among these."}
         "Available": {"type": "boolean", "description": "False while the agents wait for a login or for a usage limit to end."}
         "FirstHeartbeatDueMs": {"type": "integer", "description": "If heartbeats renew the lease, when the first was due, in ms since 1970. LEASES_EXPIRED ends the lease before `UntilMs` if they stop. Otherwise missing, as before statechart 11."}
+        "Pause": {"$ref": "#/components/schemas/PoolPauseState", "description": "Why the pool is not available, if it has said so. Since statechart 13."}
 
     TasksState:
       description: "Holds the board, whose tasks any agent of the project may take."

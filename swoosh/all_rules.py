@@ -32,6 +32,7 @@ import swoosh.regions.board.repository
 import swoosh.regions.board.retries
 import swoosh.regions.board.returns
 import swoosh.regions.board.runners
+import swoosh.regions.board.seen
 import swoosh.regions.board.settings
 import swoosh.regions.board.stopping
 import swoosh.regions.board.submissions

@@ -73,7 +73,7 @@ class Context(NamedTuple, Generic[InputsT_co]):
     at which the proposal is evaluated. ``stamp_us`` is the leader's time stamp on the entry, which is the only time
     that guards may use. ``voters`` are the principals whose vote signatures were verified before the proposal entered
     the log. ``before`` is the project before the transition, including the ends of its hash chains. ``report`` refers
-    to the proposal's report, which none has before statechart 13.
+    to the proposal's report, and ``seen`` is its mark. None has either before statechart 13.
 
     A rule declares the inputs that it reads, as in ``Context[Reason]``, and ``Context[object]`` if it reads none. If
     statecharts give it several types, it declares their union or a protocol. A plain ``Context`` is not checked.
@@ -97,6 +97,7 @@ class Context(NamedTuple, Generic[InputsT_co]):
     chart_version: int = 1
     before: ProjectOutline = build_uncreated_project_state("")
     report: ReportReference | msgspec.UnsetType = msgspec.UNSET
+    seen: str | None = None
 
     @property
     def now_ms(self) -> int:

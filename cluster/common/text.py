@@ -33,6 +33,10 @@ _FAILING_TESTS_PATTERN = re.compile(r"[^\n(]{,200}fail[^\n(]{,200} \(.+?\)\.(?!\
 _FAILING_TESTS_CHARS_MAX = 290
 _LONG_STACK_PATTERN = re.compile(r"(?m)^(([ \t]++)at .*[\d)]\n\2at .*[\d)]$)(?:\n\2at .*[\d)]$){2,}")
 """This matches a stack trace of Node or Java, which follows its error. The first group has the two innermost frames."""
+_ERROR_LINE_PATTERN = re.compile(
+    r"(?m)^.{,200}?(?:(?:Error|Exception)\b|\b(?:ERROR|FAIL(?:ED)?|FATAL)\b|\b(?:error|fatal|panic):).*$"
+)
+"""This matches a line with which a program reports an error."""
 
 
 def get_secret_scanner() -> Scanner:
@@ -71,6 +75,18 @@ def sanitize_last_lines(output: str, lines: int = LINES, chars: int = CHARS) -> 
     if len(shown) > chars or shown.count("\n") >= lines:
         shown = _LONG_STACK_PATTERN.sub(r"\1 …", shown)
     return "\n".join(shown.split("\n")[-lines:])[-chars:].strip()
+
+
+def summarize_failed_output(output: str) -> str:
+    """Return the sanitized last lines of a failed program's output.
+
+    If they name no error, as when the program has cleaned up afterwards, begin with the last line that does.
+    """
+    end = sanitize_last_lines(output)
+    if _ERROR_LINE_PATTERN.search(end) or not (errors := _ERROR_LINE_PATTERN.findall(sanitize_text(output))):
+        return end
+    error = to_short_line(errors[-1], CHARS // 4)
+    return f"{error}\n…\n{sanitize_last_lines(output, 2, SHORT_LINE_CHARS_MAX)}"
 
 
 def sanitize_text_beginning(text: str, chars: int = CHARS) -> str:

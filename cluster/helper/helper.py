@@ -196,6 +196,7 @@ class _SharedStreamBoard(PolicyAdoptingBoard):
         files: Sequence[str] = (),
         fails_with: str = "",
         source: ConflictSource | None = None,
+        seen: str | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
         outcome = await super().reopen(
@@ -207,6 +208,7 @@ class _SharedStreamBoard(PolicyAdoptingBoard):
             files=files,
             fails_with=fails_with,
             source=source,
+            seen=seen,
             idem_key=idem_key,
         )
         return self._report_if_accepted(outcome, f"{task} is open again: {reason}")

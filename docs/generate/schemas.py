@@ -24,6 +24,7 @@ from swoosh.inputs import Inputs
 from swoosh.merkle import MerkleMap
 from swoosh.reports import REPORT_INPUT, StepReport
 from swoosh.state import ClusterRegions, Identity, ProjectRegions, derive_control_flags
+from swoosh.subjects import SEEN_INPUT, Mark
 
 Schema = dict[str, Any]
 REFERENCE_PREFIX = "#/components/schemas/"
@@ -31,6 +32,10 @@ _REPORT_DESCRIPTION = (
     "The whole text, if the other inputs have only its beginning, and the artifacts. It may have "
     f"{limits.REPORT_BYTES_MAX} bytes as canonical JSON. It is stored beside the state, "
     "and `GET /reports/{seq}` returns it."
+)
+_SEEN_DESCRIPTION = (
+    "The mark that `GET /board/excerpt` gave when you read the {subject}. The step is refused if that has changed "
+    "since. Without a mark, the step acts on the present state."
 )
 _EXAMPLES = Path(__file__).with_name("example_inputs.yaml")
 _SCALAR_TYPES = {str: "string", int: "integer", bool: "boolean", NoneType: "null"}
@@ -79,6 +84,9 @@ class _SchemaBuilder:
         inputs = self._describe_struct(kind) | {"examples": [example]}
         if transition.takes_report:
             inputs["properties"][REPORT_INPUT] = self._describe(StepReport) | {"description": _REPORT_DESCRIPTION}
+        if transition.about:
+            description = _SEEN_DESCRIPTION.format(subject=transition.about)
+            inputs["properties"][SEEN_INPUT] = self._describe(Mark) | {"description": description}
         notes = [transition.why, f"It is signed by the role {' or '.join(transition.by)}."]
         if transition.window:
             notes.append(f"It needs an open `{transition.window}` window.")

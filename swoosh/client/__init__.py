@@ -29,6 +29,7 @@ from swoosh.client.retry import Policy
 from swoosh.client.signing import Key
 from swoosh.client.sync import SyncClient
 from swoosh.client.tasks import Board, Ending, Report
+from swoosh.subjects import mark_rules, mark_task
 
 __all__ = [
     "Accepted",
@@ -52,4 +53,6 @@ __all__ = [
     "Unavailable",
     "Unknown",
     "Windows",
+    "mark_rules",
+    "mark_task",
 ]

@@ -7,6 +7,9 @@
 
 Every call is one signed step and returns its outcome; a refusal says what to do next. After ``Unknown``, make the same
 call with its ``idem_key``.
+
+A call that a person has decided on takes ``seen``: the result of ``mark_task`` or ``mark_rules`` for what the person
+was shown. The step is then refused if the question, attempt, submission or revision that it is about has changed.
 """
 
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
@@ -14,9 +17,9 @@ from typing import Any, NamedTuple, Self
 
 import msgspec
 
-from swoosh import statements
+from swoosh import statements, subjects
 from swoosh.board_council import BoardCouncil
-from swoosh.client.answers import Outcome, ResponseWithHlc, State
+from swoosh.client.answers import Outcome, Refused, ResponseWithHlc, State
 from swoosh.client.board_view import BoardCache, sort_by_task_number
 from swoosh.client.client import RESYNC_EVENT_ID, Client
 from swoosh.client.task_index import (
@@ -26,6 +29,7 @@ from swoosh.client.task_index import (
     count_board_tasks,
     get_task_index,
 )
+from swoosh.outcome import Code
 from swoosh.proposal import CLUSTER
 from swoosh.state import (
     AgentPool,
@@ -42,6 +46,7 @@ from swoosh.state import (
     LineComment,
     MergeQueue,
     MergeWarning,
+    PoolPause,
     ProjectHold,
     ProjectUsage,
     ProposedTask,
@@ -53,6 +58,7 @@ from swoosh.state import (
     Unpushed,
     Usage,
 )
+from swoosh.subjects import Subject
 
 PROGRESS_ONLY_TRANSITIONS = (
     "TASK_CLAIMED",
@@ -86,6 +92,11 @@ def explain_project_hold(project: State | None) -> tuple[str, str]:
     if regions["Lifecycle"]["Phase"] == "BOOT":
         return "the project has no license yet", "the signer of a license"
     return "", ""
+
+
+def build_changed_subject_refusal(change: str) -> Refused:
+    """Build the refusal that the cluster would give for a ``change`` of an action's subject."""
+    return Refused(Code.GUARD_REJECTED, (change,), subjects.SUBJECT_GUARD)
 
 
 class _RulesAndTasks(NamedTuple):
@@ -406,24 +417,36 @@ class Board:
         """Add ``tasks`` as ``add`` does, as part of a council's ``brief`` or of none."""
         return await self._propose_step("TASKS_ADDED", idem_key, tasks=list(tasks), brief=brief or "")
 
-    async def revise(self, revisions: Iterable[Mapping[str, Any]], *, idem_key: str | None = None) -> Outcome:
+    async def revise(
+        self, revisions: Iterable[Mapping[str, Any]], *, seen: str | None = None, idem_key: str | None = None
+    ) -> Outcome:
         """Change existing tasks. Either all ``revisions`` are applied, or none.
 
         Each revision has an ``id``, and may have ``priority``, ``labels``, ``files``, ``order`` and ``origin``. For an
         open or stuck task it may also have ``title``, ``text``, ``after`` and ``drop``, and for a dropped task it may
         have ``reopen``. The value of ``drop`` or ``reopen`` is the reason. With version 6, an operator may set the
         ``acceptance`` command of an open or stuck task, or remove it by passing an empty command.
+
+        A mark is that of one task, so send only one revision with ``seen``.
         """
-        return await self._propose_step("TASKS_REVISED", idem_key, tasks=list(revisions))
+        return await self._propose_about(Subject.REVISION, seen, "TASKS_REVISED", idem_key, tasks=list(revisions))
 
     async def edit(
-        self, task: str, title: str, text: str, *, outside: bool = False, idem_key: str | None = None
+        self,
+        task: str,
+        title: str,
+        text: str,
+        *,
+        outside: bool = False,
+        seen: str | None = None,
+        idem_key: str | None = None,
     ) -> Outcome:
         """Replace the title and the text of an open or stuck task.
 
         Set ``outside`` if a stranger may have written the new text. No edit removes that mark.
         """
-        return await self._propose_step("TASK_EDITED", idem_key, task=task, title=title, text=text, outside=outside)
+        inputs = {"task": task, "title": title, "text": text, "outside": outside}
+        return await self._propose_about(Subject.REVISION, seen, "TASK_EDITED", idem_key, **inputs)
 
     async def configure(self, rules: TaskRules, *, idem_key: str | None = None) -> Outcome:
         """Set the board's base branch, target branch, check command, required approvals and retry limit from ``rules``.
@@ -472,15 +495,18 @@ class Board:
         labels: Sequence[str] = (),
         available: bool = True,
         heartbeats: bool = False,
+        pause: PoolPause | None = None,
     ) -> Outcome:
         """Announce that a pool of agents is present for the next ``seconds``.
 
         Pass 0 as ``seconds`` when the pool leaves. With ``heartbeats``,
-        facts of the kind ``heartbeat`` renew the announcement.
+        facts of the kind ``heartbeat`` renew the announcement. ``pause`` says why the pool is not available.
         """
         pool = {"kind": kind, "role": role, "size": size, "labels": list(labels), "available": available}
         if heartbeats:
             pool["heartbeats"] = True
+        if pause:
+            pool["pause"] = msgspec.structs.asdict(pause)
         return await self._propose_step("AGENTS_PRESENT", None, lease_ms=int(seconds * 1000), **pool)
 
     async def claim(self, task: str, *, agent: str, seconds: float, idem_key: str | None = None) -> Outcome:
@@ -556,9 +582,8 @@ class Board:
         if unpushed:
             more["unpushed"] = {"machine": unpushed.machine, "cause": unpushed.cause, "reason": unpushed.reason}
         inputs = {"task": task, "commit": commit, "branch": branch, "evidence": evidence, "note": note, **more}
-        return await self._propose_with_signed_statement(
-            "TASK_DONE", idem_key, statements.build_submission_statement(self.project, task, commit), inputs
-        )
+        signature = self.client.sign_statement(statements.build_submission_statement(self.project, task, commit))
+        return await self._propose_step("TASK_DONE", idem_key, **inputs, signature=signature)
 
     async def hold_submission(
         self, task: str, commit: str, holds: Sequence[str] = (), *, withhold: bool = False, idem_key: str | None = None
@@ -570,12 +595,16 @@ class Board:
         more = _omit_empty_inputs(holds=list(holds), withhold=withhold)
         return await self._propose_step("TASK_HELD", idem_key, task=task, commit=commit, **more)
 
-    async def allow_push(self, task: str, commit: str, *, idem_key: str | None = None) -> Outcome:
+    async def allow_push(
+        self, task: str, commit: str, *, seen: str | None = None, idem_key: str | None = None
+    ) -> Outcome:
         """Allow a submission whose push was withheld to be pushed to the shared remote.
 
         This does not approve the submission.
         """
-        return await self._propose_step("TASK_PUSH_ALLOWED", idem_key, task=task, commit=commit)
+        return await self._propose_about(
+            Subject.SUBMISSION, seen, "TASK_PUSH_ALLOWED", idem_key, task=task, commit=commit
+        )
 
     async def pushed(self, task: str, commit: str, branch: str, *, idem_key: str | None = None) -> Outcome:
         """Report that a submitted commit, which had not been pushed so far, is now on ``branch`` of the shared
@@ -601,12 +630,15 @@ class Board:
         """
         return await self._propose_step("TASK_SENT_BACK", idem_key, task=task, reason=reason)
 
-    async def give_back(self, task: str, reason: str, *, failed: bool = False, idem_key: str | None = None) -> Outcome:
+    async def give_back(
+        self, task: str, reason: str, *, failed: bool = False, seen: str | None = None, idem_key: str | None = None
+    ) -> Outcome:
         """Give up the claim on a task, so that other agents can take it.
 
         Set ``failed`` to count a failed attempt. After several failed attempts, the task waits for a person.
         """
-        return await self._propose_step("TASK_RETURNED", idem_key, task=task, reason=reason, failed=failed)
+        inputs = {"task": task, "reason": reason, "failed": failed}
+        return await self._propose_about(Subject.ATTEMPT, seen, "TASK_RETURNED", idem_key, **inputs)
 
     async def end_attempt(self, task: str, ending: Ending, report: Report, *, idem_key: str | None = None) -> Outcome:
         """Give up the claim on a task, and record how the attempt ended.
@@ -639,14 +671,15 @@ class Board:
             "TASK_ATTEMPT_RECORDED", idem_key, task=task, attempt=report.inputs(), **how, **who
         )
 
-    async def answer(self, task: str, answer: str, *, for_all: bool = False, idem_key: str | None = None) -> Outcome:
+    async def answer(
+        self, task: str, answer: str, *, for_all: bool = False, seen: str | None = None, idem_key: str | None = None
+    ) -> Outcome:
         """Answer an agent's question about a task, and reopen the task.
 
         With ``for_all``, the agents of all tasks get the answer too.
         """
-        return await self._propose_step(
-            "TASK_ANSWERED", idem_key, task=task, answer=answer, **_omit_empty_inputs(for_all=for_all)
-        )
+        inputs = {"task": task, "answer": answer, **_omit_empty_inputs(for_all=for_all)}
+        return await self._propose_about(Subject.QUESTION, seen, "TASK_ANSWERED", idem_key, **inputs)
 
     async def judge(
         self,
@@ -657,6 +690,7 @@ class Board:
         *,
         comments: Sequence[LineComment] = (),
         tasks: Sequence[ProposedTask] = (),
+        seen: str | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
         """Give the ``verdict`` ``approve`` or ``reject`` on a submission that somebody else has written.
@@ -667,7 +701,8 @@ class Board:
         more = _omit_empty_inputs(comments=_structs_to_inputs(comments), tasks=_structs_to_inputs(tasks))
         inputs = {"task": task, "commit": commit, "verdict": verdict, "reason": reason, **more}
         statement = statements.verdict(self.project, task, commit, verdict, statements.hash_free_text(reason))
-        return await self._propose_with_signed_statement("TASK_JUDGED", idem_key, statement, inputs)
+        inputs["signature"] = self.client.sign_statement(statement)
+        return await self._propose_about(Subject.SUBMISSION, seen, "TASK_JUDGED", idem_key, **inputs)
 
     async def delay(
         self, task: str, commit: str, reason: str, *, cause: str | None = None, idem_key: str | None = None
@@ -703,6 +738,7 @@ class Board:
         files: Sequence[str] = (),
         fails_with: str = "",
         source: ConflictSource | None = None,
+        seen: str | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
         """Reopen a task that was done, accepted, stuck, merged or dropped.
@@ -718,20 +754,20 @@ class Board:
         inputs = {"task": task, "reason": reason, "failed": failed, "commit": commit}
         more = _omit_empty_inputs(conflict=conflict, files=list(files), fails_with=fails_with)
         more |= {"cause": source.cause, "against": source.commit} if source else {}
-        return await self._propose_step("TASK_REOPENED", idem_key, **inputs, **more)
+        return await self._propose_about(Subject.ATTEMPT, seen, "TASK_REOPENED", idem_key, **inputs, **more)
 
-    async def drop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
+    async def drop(self, task: str, reason: str, *, seen: str | None = None, idem_key: str | None = None) -> Outcome:
         """Take a task off the board."""
-        return await self._propose_step("TASK_DROPPED", idem_key, task=task, reason=reason)
+        return await self._propose_about(Subject.ATTEMPT, seen, "TASK_DROPPED", idem_key, task=task, reason=reason)
 
     # --- steering -----------------------------------------------------------------------------------------------------
 
-    async def stop(self, task: str, reason: str, *, idem_key: str | None = None) -> Outcome:
+    async def stop(self, task: str, reason: str, *, seen: str | None = None, idem_key: str | None = None) -> Outcome:
         """Stop work on a task: end its agent's claim, if there is one, and keep other agents from claiming it.
 
         The task stays stuck until ``reopen`` is called.
         """
-        return await self._propose_step("TASK_STOPPED", idem_key, task=task, reason=reason)
+        return await self._propose_about(Subject.ATTEMPT, seen, "TASK_STOPPED", idem_key, task=task, reason=reason)
 
     async def message(self, task: str, text: str, *, idem_key: str | None = None) -> Outcome:
         """Send a message to the agent that works on a task, and to every agent that works on the task later."""
@@ -759,24 +795,29 @@ class Board:
         )
 
     async def answer_request(
-        self, task: str, attempt: int, number: int, answer: str, *, idem_key: str | None = None
+        self, task: str, attempt: int, number: int, answer: str, *, seen: str | None = None, idem_key: str | None = None
     ) -> Outcome:
         """Answer the question with the given ``number`` that an agent has asked during a running attempt.
 
         ``attempt`` is the number of that attempt, which is the task's ``claims``.
         """
         inputs = {"task": task, "attempt": attempt, "number": number, "answer": answer}
-        return await self._propose_step("TASK_REQUEST_ANSWERED", idem_key, **inputs)
+        return await self._propose_about(Subject.QUESTION, seen, "TASK_REQUEST_ANSWERED", idem_key, **inputs)
 
     async def set_budgets(
-        self, *, task: Budget | None = None, day: Budget | None = None, idem_key: str | None = None
+        self,
+        *,
+        task: Budget | None = None,
+        day: Budget | None = None,
+        seen: str | None = None,
+        idem_key: str | None = None,
     ) -> Outcome:
         """Set the usage budget for each ``task``, for each ``day``, or both.
 
         An argument of None leaves that budget unchanged, and an empty ``Budget()`` removes it.
         """
         given = _omit_none_values({"task": task and _amounts_to_inputs(task), "day": day and _amounts_to_inputs(day)})
-        return await self._propose_step("BUDGETS_SET", idem_key, **given)
+        return await self._propose_about(Subject.BUDGETS, seen, "BUDGETS_SET", idem_key, **given)
 
     async def pause(self, *, now: bool = False, idem_key: str | None = None) -> Outcome:
         """Prevent new attempts from starting. With ``now``, agents also stop the running attempts, and save their
@@ -784,9 +825,9 @@ class Board:
         """
         return await self._propose_step("AGENTS_PAUSED", idem_key, now=now)
 
-    async def resume(self, *, idem_key: str | None = None) -> Outcome:
+    async def resume(self, *, seen: str | None = None, idem_key: str | None = None) -> Outcome:
         """Let the agents go on after ``pause``."""
-        return await self._propose_step("AGENTS_RESUMED", idem_key)
+        return await self._propose_about(Subject.PAUSE, seen, "AGENTS_RESUMED", idem_key)
 
     # --- the merge queue ----------------------------------------------------------------------------------------------
 
@@ -999,12 +1040,11 @@ class Board:
         return await self._propose_step("BRIEF_VERIFIED", idem_key, task=task, revision=revision, commit=commit, **more)
 
     async def mark_criterion_unmet(
-        self, task: str, criterion: str, reason: str, *, idem_key: str | None = None
+        self, task: str, criterion: str, reason: str, *, seen: str | None = None, idem_key: str | None = None
     ) -> Outcome:
         """Overrule the verdict on a criterion of the brief ``task``, which is planned again."""
-        return await self._propose_step(
-            "BRIEF_CRITERION_UNMET", idem_key, task=task, criterion=criterion, reason=reason
-        )
+        inputs = {"task": task, "criterion": criterion, "reason": reason}
+        return await self._propose_about(Subject.VERIFICATION, seen, "BRIEF_CRITERION_UNMET", idem_key, **inputs)
 
     # --- forges -------------------------------------------------------------------------------------------------------
     #
@@ -1106,6 +1146,7 @@ class Board:
         by: str,
         events: Mapping[str, int],
         state: str | None = None,
+        seen: str | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
         """Apply to a task the command that the person ``by`` has given at the forge.
@@ -1121,7 +1162,7 @@ class Board:
             "events": dict(events),
             **_omit_empty_inputs(state=state),
         }
-        return await self._propose_step("TASK_STEERED", idem_key, task=task, **command)
+        return await self._propose_about(Subject.QUESTION, seen, "TASK_STEERED", idem_key, task=task, **command)
 
     async def steer_brief(
         self,
@@ -1141,15 +1182,29 @@ class Board:
         given = {"verdict": verdict, "subject": subject, "reason": reason, "by": by, "events": dict(events)}
         return await self._propose_step("BRIEF_STEERED", idem_key, task=task, **given)
 
-    async def _propose_with_signed_statement(
-        self, transition: str, idem_key: str | None, statement: bytes, inputs: dict[str, Any]
+    async def _propose_about(
+        self, subject: Subject, seen: str | None, transition: str, idem_key: str | None, /, **inputs: Any
     ) -> Outcome:
-        """Propose a transition, and include the signature of ``statement`` in its inputs.
+        """Propose a step that is refused if its ``subject`` has changed since it had the mark ``seen``."""
+        if seen is None:
+            return await self._propose_step(transition, idem_key, **inputs)
+        outcome = await self._propose_step(transition, idem_key, **inputs, seen=seen)
+        # The rest serves the statechart of 0.14.0, which takes no mark. So the mark is compared here.
+        if not isinstance(outcome, Refused):
+            return outcome
+        if outcome.code == Code.INPUTS_INVALID and f"unknown field `{subjects.SEEN_INPUT}`" in str(outcome):
+            if change := await self._explain_changed_subject(subject, seen, inputs):
+                return build_changed_subject_refusal(change)
+        elif outcome.code != Code.IDEM_KEY_REUSED:  # an earlier call may have sent it without the mark
+            return outcome
+        return await self._propose_step(transition, idem_key, **inputs)
 
-        The signature later goes into the merge's receipt.
-        """
-        signature = self.client.sign_statement(statement)
-        return await self._propose_step(transition, idem_key, **inputs, signature=signature)
+    async def _explain_changed_subject(self, subject: Subject, seen: str, inputs: Mapping[str, Any]) -> str | None:
+        if subject in subjects.RULE_SUBJECTS:
+            return subjects.explain_changed_rules(subject, seen, (await self.excerpt()).board.rules)
+        name = inputs["task"] if "task" in inputs else inputs["tasks"][0]["id"]
+        task = (await self.excerpt(name)).board.tasks.get(name)
+        return subjects.explain_changed_task(subject, seen, name, task) if task else None
 
     async def _propose_step(self, transition: str, idem_key: str | None, **inputs: Any) -> Outcome:
         return await self.client.propose(

@@ -16,7 +16,7 @@ hash, so the states of older charts keep their hashes.
 """
 
 from swoosh.state.base import StateRegion, StateValue
-from swoosh.state.board.agents import AgentPause, AgentPool
+from swoosh.state.board.agents import AgentPause, AgentPool, PoolPause
 from swoosh.state.board.attempts import (
     Attempt,
     AttemptCause,
@@ -249,6 +249,7 @@ __all__ = [
     "PlanOrigin",
     "Policy",
     "PolicyFinding",
+    "PoolPause",
     "Project",
     "ProjectHeadRow",
     "ProjectHold",

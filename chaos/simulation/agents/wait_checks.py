@@ -20,7 +20,7 @@ from swoosh.status.problem_codes import ProblemCode
 from swoosh.status.project_status import compute_project_status
 from swoosh.status.wait_reasons import WaitReason
 
-_ADVICE = {"target", "login", "outage", *(each for each in ProblemCode if not each.traits.stops_all_work)}
+_ADVICE = {"target", "login", "outage", "gave_up", *(each for each in ProblemCode if not each.traits.stops_all_work)}
 """These kinds of entries in "Needs you" report a problem despite which agents and mergers keep trying."""
 _STEPS_THAT_NEED_NOBODY = ("TASKS_ADDED", CONTINUING_STEP)
 """Only the status says that a project has no work, or that a person has stopped its issues."""

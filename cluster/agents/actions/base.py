@@ -14,8 +14,11 @@ import msgspec
 from cluster.common.refusals import explain_unaccepted_step
 from cluster.common.text import get_secret_scanner
 from cluster.shhh.process_scanner import PROCESS_SCANNER
+from swoosh import limits
 from swoosh.client import Accepted, Board, Invalid, Outcome, Refused, Unknown
+from swoosh.client.tasks import build_changed_subject_refusal
 from swoosh.state import BoardTask, SteeringAction
+from swoosh.subjects import Mark, Subject, explain_changed_task, mark_task
 
 SECRET_REDACTED_NOTICE = "Your text seemed to contain a secret, which was replaced with [REDACTED]."
 
@@ -97,12 +100,16 @@ class ActionSender:
         """Send a step that steers a task, such as a message or a retry.
 
         Normally, call ``own_step`` to send it. If a forge user has requested the action, send the step ``relayed``
-        instead. That step also names the user and records their forge events.
+        instead. That step also names the user and records their forge events. An answer or a retry applies only to the
+        task as it was when those events were evaluated.
         """
         if self.at_forge is None:
             return await own_step(task, text, idem_key=self.idem_key)
         by, events, known_task, _ = self.at_forge
-        return await self.board.steer(task, relayed.value, text, by=by, events=events, state=known_task.state)
+        seen = mark_task(known_task) if relayed in (SteeringAction.ANSWER, SteeringAction.RETRY) else None
+        return await self.board.steer(
+            task, relayed.value, text, by=by, events=events, state=known_task.state, seen=seen
+        )
 
 
 class BoardAction(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -132,14 +139,40 @@ class BoardAction(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         raise NotImplementedError
 
 
+class ActionOnSubject(BoardAction, frozen=True, kw_only=True):
+    """Is the base class for an action that is about something which may change, such as a question or an attempt.
+
+    ``seen`` is the mark of what the person was shown (swoosh/subjects.py). Without it, the action applies to the
+    present state.
+    """
+
+    seen: Mark | None = None
+
+
+def require_same_attempt(seen: str | None, name: str, task: BoardTask) -> None:
+    """Raise ``ActionNotAccepted`` if the task's attempt or state has changed since it had the mark ``seen``.
+
+    This is for an action whose first step is not the one on that task, so that its guard would come too late.
+    """
+    if seen is not None and (change := explain_changed_task(Subject.ATTEMPT, seen, name, task)):
+        raise ActionNotAccepted(build_changed_subject_refusal(change))
+
+
 def require_step_accepted(outcome: Outcome, progress: str = "") -> None:
     """Raise ``ActionNotAccepted`` unless the step was accepted."""
     if not isinstance(outcome, Accepted):
         raise ActionNotAccepted(outcome, progress)
 
 
-def require_nonblank_text(text: str, what: str) -> str:
-    """Return the text without surrounding white space. Raise ``InvalidActionInput`` if nothing is left."""
+def require_nonblank_text(text: str, what: str, most: int = limits.TEXT_CHARS_MAX) -> str:
+    """Return the text without surrounding white space. Raise ``InvalidActionInput`` if it is empty or too long."""
     if not text.strip():
         raise InvalidActionInput(f"the {what} is empty")
-    return text.strip()
+    return require_short_text(text.strip(), what, most)
+
+
+def require_short_text(text: str, what: str, most: int = limits.TEXT_CHARS_MAX) -> str:
+    """Return the text. Raise ``InvalidActionInput`` if it has more than ``most`` characters."""
+    if len(text) > most:
+        raise InvalidActionInput(f"the {what} may have {most:,} characters; shorten it")
+    return text

@@ -2,6 +2,7 @@
 
 from cluster.agents.actions.base import (
     ActionError,
+    ActionOnSubject,
     ActionResult,
     ActionSender,
     BoardAction,
@@ -32,7 +33,7 @@ class AddGoal(BoardAction, frozen=True):
         return await _propose_new_goal(sender, goal)
 
 
-class AcceptPlan(BoardAction, frozen=True):
+class AcceptPlan(ActionOnSubject, frozen=True):
     """Accepts the plan that an agent has proposed for the goal ``task``. ``commit`` identifies the proposal.
 
     If ``tasks`` is given, that edited task list is added to the board instead of the proposed tasks.
@@ -50,11 +51,13 @@ class AcceptPlan(BoardAction, frozen=True):
             goal = current_board.tasks.get(self.task)  # if it awaits no verdict, this may be a repeated request
             if goal and get_pending_proposal(goal) and (faults := proposals.find_proposal_errors(tasks, current_board)):
                 raise ActionError("; ".join(faults))
-        outcome = await sender.board.judge(self.task, commit, APPROVE, tasks=tasks, idem_key=sender.idem_key)
+        outcome = await sender.board.judge(
+            self.task, commit, APPROVE, tasks=tasks, seen=self.seen, idem_key=sender.idem_key
+        )
         return ActionResult(outcome, "The plan is accepted, and its tasks are on the board.", self.task)
 
 
-class MarkCriterionUnmet(BoardAction, frozen=True):
+class MarkCriterionUnmet(ActionOnSubject, frozen=True):
     """Says that a ``criterion`` of the brief ``task`` is not met, so that it is planned again."""
 
     task: str
@@ -62,11 +65,10 @@ class MarkCriterionUnmet(BoardAction, frozen=True):
     reason: str
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        reason = require_nonblank_text(self.reason, "reason")
-        most = limits.CRITERION_EVIDENCE_CHARS_MAX
-        if len(reason) > most:
-            raise InvalidActionInput(f"the reason may have {most:,} characters; shorten it")
-        outcome = await sender.board.mark_criterion_unmet(self.task, self.criterion, reason, idem_key=sender.idem_key)
+        reason = require_nonblank_text(self.reason, "reason", limits.CRITERION_EVIDENCE_CHARS_MAX)
+        outcome = await sender.board.mark_criterion_unmet(
+            self.task, self.criterion, reason, seen=self.seen, idem_key=sender.idem_key
+        )
         return ActionResult(
             outcome,
             f"The criterion {self.criterion} is unmet. The council plans it again, with your reason.",

@@ -4,6 +4,7 @@ from functools import partial
 
 from cluster.agents.actions.base import (
     ActionError,
+    ActionOnSubject,
     ActionResult,
     ActionSender,
     BoardAction,
@@ -40,7 +41,7 @@ class SendMessageToAgent(BoardAction, frozen=True):
         )
 
 
-class AnswerQuestion(BoardAction, frozen=True):
+class AnswerQuestion(ActionOnSubject, frozen=True):
     """Answers the question that an agent asked at the end of its attempt at a task.
 
     With ``for_all``, the agents of all tasks get the answer.
@@ -51,7 +52,7 @@ class AnswerQuestion(BoardAction, frozen=True):
     for_all: bool = False
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        step = partial(sender.board.answer, for_all=self.for_all)
+        step = partial(sender.board.answer, for_all=self.for_all, seen=self.seen)
         outcome = await sender.send_steering_step(
             self.task, require_nonblank_text(self.text, "answer"), step, SteeringAction.ANSWER
         )
@@ -59,7 +60,7 @@ class AnswerQuestion(BoardAction, frozen=True):
         return ActionResult(outcome, message + _SHARED_ANSWER_NOTICE * self.for_all, self.task)
 
 
-class AnswerAgentRequest(BoardAction, frozen=True):
+class AnswerAgentRequest(ActionOnSubject, frozen=True):
     """Answers request ``number`` of a running attempt.
 
     ``answer`` is the id or label of a choice, or free text if the request offers no choices.
@@ -84,7 +85,9 @@ class AnswerAgentRequest(BoardAction, frozen=True):
         chosen = self._resolve_answer_to_choice(request.choices if request else ())
 
         async def step(task: str, answer: str, idem_key: str | None) -> Outcome:
-            return await board.answer_request(task, self.attempt, self.number, answer, idem_key=idem_key)
+            return await board.answer_request(
+                task, self.attempt, self.number, answer, seen=self.seen, idem_key=idem_key
+            )
 
         outcome = await sender.send_steering_step(self.task, chosen.id, step, SteeringAction.ANSWER)
         message = f"{to_one_line(current_task.agent) or 'The agent'} goes on with your answer."
@@ -104,8 +107,10 @@ class AnswerAgentRequest(BoardAction, frozen=True):
         raise ActionError(f"the agent offers these answers: {offered}; give the id or the label of one")
 
 
-def build_answer_action(name: str, task: BoardTask | None, text: str, *, for_all: bool = False) -> BoardAction:
+def build_answer_action(
+    name: str, task: BoardTask | None, text: str, *, for_all: bool = False, seen: str | None = None
+) -> BoardAction:
     """Build the action that answers the task's question, whether its attempt is still running or has ended."""
     if task and task.open_request:
-        return AnswerAgentRequest(name, task.claims, task.open_request.number, text, for_all)
-    return AnswerQuestion(name, text, for_all)
+        return AnswerAgentRequest(name, task.claims, task.open_request.number, text, for_all, seen=seen)
+    return AnswerQuestion(name, text, for_all, seen=seen)

@@ -2,7 +2,14 @@
 
 from msgspec import UNSET
 
-from cluster.agents.actions.base import ActionError, ActionResult, ActionSender, BoardAction, InvalidActionInput
+from cluster.agents.actions.base import (
+    ActionError,
+    ActionOnSubject,
+    ActionResult,
+    ActionSender,
+    BoardAction,
+    InvalidActionInput,
+)
 from cluster.agents.policy.status.budget_coverage import explain_ineffective_project_budget
 from cluster.agents.policy.status.usage import parse_budget
 from cluster.runtime.clock import SystemClock
@@ -21,14 +28,15 @@ class PauseAgents(BoardAction, frozen=True):
         return ActionResult(outcome, f"The agents are paused. Running attempts {running}.")
 
 
-class ResumeAgents(BoardAction, frozen=True):
-    """Lets paused agents start attempts again."""
+class ResumeAgents(ActionOnSubject, frozen=True):
+    """Lets paused agents start attempts again, also those that have paused after an error."""
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        return ActionResult(await sender.board.resume(idem_key=sender.idem_key), "The agents go on.")
+        outcome = await sender.board.resume(seen=self.seen, idem_key=sender.idem_key)
+        return ActionResult(outcome, "The agents go on.")
 
 
-class ChangeBudgets(BoardAction, frozen=True):
+class ChangeBudgets(ActionOnSubject, frozen=True):
     """Sets the task and daily budgets from text such as ``5usd, 2M`` or ``none``.
 
     A budget that is not given stays unchanged.
@@ -43,7 +51,7 @@ class ChangeBudgets(BoardAction, frozen=True):
         except ValueError as error:
             raise InvalidActionInput(str(error)) from None
         await _require_effective_budgets(sender.board, TaskRules(task_budget=task or UNSET, day_budget=day or UNSET))
-        outcome = await sender.board.set_budgets(task=task, day=day, idem_key=sender.idem_key)
+        outcome = await sender.board.set_budgets(task=task, day=day, seen=self.seen, idem_key=sender.idem_key)
         return ActionResult(outcome, "The budgets are set.")
 
 

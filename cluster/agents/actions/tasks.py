@@ -1,14 +1,18 @@
 """Defines the actions that add, edit, stop, release, retry and drop a task."""
 
+from collections.abc import Mapping, Sequence
 from enum import StrEnum, auto
+from functools import partial
 
 from cluster.agents.actions.base import (
     ActionError,
+    ActionOnSubject,
     ActionResult,
     ActionSender,
     BoardAction,
-    InvalidActionInput,
     require_nonblank_text,
+    require_same_attempt,
+    require_short_text,
     require_step_accepted,
 )
 from cluster.agents.policy.issue_notes import build_stop_note
@@ -23,11 +27,13 @@ from cluster.agents.policy.tasks.dropping import (
 from cluster.agents.policy.tasks.revert import append_revert_note_to_retry_reason
 from cluster.common.text import format_as_quotation, format_name_list, to_short_line
 from swoosh import limits
+from swoosh.client import Refused
 from swoosh.hashing import compute_hex_digest
 from swoosh.removed_tasks import describe_removed_task_refusal
 from swoosh.state import PRIORITY_NORMAL, BoardTask, SteeringAction, TaskState
 from swoosh.status.issue_stops import read_stop
-from swoosh.task_ids import derive_distinct_task_id, derive_task_id
+from swoosh.subjects import mark_task
+from swoosh.task_ids import derive_distinct_task_id, derive_task_id, normalize_wording
 
 DEFAULT_STOP_REASON = "a person stopped it"
 DEFAULT_RELEASE_REASON = "a person took it back"
@@ -42,7 +48,7 @@ _ID_DIGITS = 4
 
 
 class AddTaskAction(BoardAction, frozen=True):
-    """Adds a new task. Its id is derived from ``id``, or else from the title."""
+    """Adds a new task. Its id is derived from ``id``, or else from the title. ``after`` has ids or titles."""
 
     title: str
     text: str = ""
@@ -55,34 +61,45 @@ class AddTaskAction(BoardAction, frozen=True):
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
         title = require_nonblank_text(self.title, "title")
+        text = require_short_text(self.text, "description", limits.BRIEF_CHARS_MAX)
         name = derive_task_id(self.id.strip()) if self.id.strip() else await self._derive_id(sender, title)
         priority = None if self.priority == PRIORITY_NORMAL else self.priority
-        task = _omit_none_fields(id=name, title=title, text=self.text, after=[*map(derive_task_id, self.after)])
+        task = _omit_none_fields(id=name, title=title, text=text, after=await _find_task_ids(sender, self.after))
         task |= _omit_none_fields(priority=priority, labels=self.labels or None, files=self.files or None)
         task |= _omit_none_fields(acceptance=self.acceptance.strip() or None)
-        return ActionResult(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
+        outcome = await sender.board.add([task], idem_key=sender.idem_key)
+        is_refused = isinstance(outcome, Refused) and outcome.failing_guard == "tasks_fit"
+        if is_refused and not self.id.strip() and await sender.find_task(name):
+            raise ActionError(f"there already is a task {name} with this title and description; change one of them")
+        return ActionResult(outcome, f"Added {name}.", name)
 
     async def _derive_id(self, sender: ActionSender, title: str) -> str:
-        """Derive an id that no different task has. The same task gets the same id, so it is never added twice."""
-        name = derive_task_id(title)
-        distinct = derive_distinct_task_id(name, f"{title}\n{self.text}")
-        other = await sender.find_task(name)
-        return name if other is None or (other.title, other.text) == (title, self.text) else distinct
+        """Derive an id that no different or dropped task has. So the same task is never on the board twice."""
+        stem = derive_task_id(title)
+        name = stem
+        identity = f"{title}\n{self.text}"
+        while other := await sender.find_task(name):
+            if (other.title, other.text) == (title, self.text) and other.state != TaskState.DROPPED:
+                break
+            name = derive_distinct_task_id(stem, identity)
+            identity += "\n"
+        return name
 
 
-class AddFollowUpTask(BoardAction, frozen=True):
+class AddFollowUpTask(ActionOnSubject, frozen=True):
     """Adds a task that builds on a merged task. Its id depends on the text, so a repeated request adds no duplicate."""
 
     task: str
     text: str
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        text = require_nonblank_text(self.text, "text")
+        text = require_nonblank_text(self.text, "text", limits.BRIEF_CHARS_MAX)
         merged = await sender.find_task(self.task)
         if merged is None:
             raise ActionError(f"there is no task {self.task[:80]} on the board")
         if merged.removed:
             raise ActionError(describe_removed_task_refusal(self.task, merged))
+        require_same_attempt(self.seen, self.task, merged)
         if advice := explain_how_to_overrule(self.task, merged):
             raise ActionError(advice)
         if merged.state != TaskState.MERGED:
@@ -104,11 +121,11 @@ class AddFollowUpTask(BoardAction, frozen=True):
         return ActionResult(await sender.board.add([task], idem_key=sender.idem_key), f"Added {name}.", name)
 
 
-class ModifyTask(BoardAction, frozen=True):
+class ModifyTask(ActionOnSubject, frozen=True):
     """Edits a task.
 
     Fields that are not given stay unchanged. If the task's text is marked as written by an untrusted outsider, it keeps
-    that mark.
+    that mark. ``after`` has ids or titles.
     """
 
     task: str
@@ -118,47 +135,53 @@ class ModifyTask(BoardAction, frozen=True):
     labels: tuple[str, ...] | None = None
     files: tuple[str, ...] | None = None
     acceptance: str | None = None
+    after: tuple[str, ...] | None = None
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
         board = sender.board
         title = None if self.title is None else require_nonblank_text(self.title, "title")
         command = self.acceptance and self.acceptance.strip()
-        if hints := _omit_none_fields(priority=self.priority, labels=self.labels, files=self.files, acceptance=command):
-            revision = _omit_none_fields(id=self.task, title=title, text=self.text) | hints
-            outcome = await board.revise([revision], idem_key=sender.idem_key)
+        require_short_text(self.text or "", "description", limits.BRIEF_CHARS_MAX)
+        after = None if self.after is None else await _find_task_ids(sender, self.after)
+        hints = _omit_none_fields(priority=self.priority, labels=self.labels, files=self.files, acceptance=command)
+        if hints or after is not None:
+            revision = _omit_none_fields(id=self.task, title=title, text=self.text, after=after) | hints
+            outcome = await board.revise([revision], seen=self.seen, idem_key=sender.idem_key)
         else:
             old = await sender.find_task(self.task) or BoardTask(self.task)  # the statechart refuses an unknown task
+            copies_a_field = title is None or self.text is None  # it must not undo another edit of that field
+            seen = mark_task(old) if self.seen is None and copies_a_field else self.seen
             title = title or old.title
             text = old.text if self.text is None else self.text
-            outcome = await board.edit(self.task, title, text, outside=old.outside, idem_key=sender.idem_key)
+            outcome = await board.edit(self.task, title, text, outside=old.outside, seen=seen, idem_key=sender.idem_key)
         return ActionResult(outcome, f"{self.task} is changed.", self.task)
 
 
-class StopTaskAction(BoardAction, frozen=True):
+class StopTaskAction(ActionOnSubject, frozen=True):
     """Stops a task, so that no agent works on it until it is retried."""
 
     task: str
     reason: str = ""
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        reason = self.reason.strip() or DEFAULT_STOP_REASON
-        outcome = await sender.board.stop(self.task, reason, idem_key=sender.idem_key)
+        reason = require_nonblank_text(self.reason.strip() or DEFAULT_STOP_REASON, "reason")
+        outcome = await sender.board.stop(self.task, reason, seen=self.seen, idem_key=sender.idem_key)
         return ActionResult(outcome, f"{self.task} is stopped until you retry it.", self.task)
 
 
-class ReleaseTaskAction(BoardAction, frozen=True):
+class ReleaseTaskAction(ActionOnSubject, frozen=True):
     """Takes a task away from its agent, so that any agent can claim it."""
 
     task: str
     reason: str = ""
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        reason = self.reason.strip() or DEFAULT_RELEASE_REASON
-        outcome = await sender.board.give_back(self.task, reason, idem_key=sender.idem_key)
+        reason = require_nonblank_text(self.reason.strip() or DEFAULT_RELEASE_REASON, "reason")
+        outcome = await sender.board.give_back(self.task, reason, seen=self.seen, idem_key=sender.idem_key)
         return ActionResult(outcome, f"{self.task} is open again.", self.task)
 
 
-class RetryTaskAction(BoardAction, frozen=True):
+class RetryTaskAction(ActionOnSubject, frozen=True):
     """Reopens a task.
 
     Its next attempt gets ``reason`` as a hint and, if the task was reverted, the reason for the revert.
@@ -168,18 +191,20 @@ class RetryTaskAction(BoardAction, frozen=True):
     reason: str = ""
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
+        hint = require_nonblank_text(self.reason.strip() or DEFAULT_RETRY_REASON, "hint")
         tasks = (await sender.board.read()).tasks
         task = tasks.get(self.task)
         if task and read_stop(task) and sender.at_forge is None:  # the forge may no longer be followed
+            require_same_attempt(self.seen, self.task, task)
             note = build_stop_note(task, None)
             continued = await sender.board.steer(self.task, SteeringAction.NOTHING.value, "", by="board", events=note)
             if task.state not in (TaskState.STUCK, TaskState.DROPPED):
-                has_advice = self.reason.strip() not in ("", DEFAULT_RETRY_REASON)
-                unused = " Send your advice as a message." if has_advice else ""
+                unused = "" if hint == DEFAULT_RETRY_REASON else " Send your advice as a message."
                 return ActionResult(continued, f"{self.task} is no longer stopped.{unused}", self.task)
             require_step_accepted(continued)
-        reason = append_revert_note_to_retry_reason(self.task, tasks, self.reason.strip() or DEFAULT_RETRY_REASON)
-        outcome = await sender.send_steering_step(self.task, reason, sender.board.reopen, SteeringAction.RETRY)
+        reason = append_revert_note_to_retry_reason(self.task, tasks, hint)
+        reopen = partial(sender.board.reopen, seen=self.seen)
+        outcome = await sender.send_steering_step(self.task, reason, reopen, SteeringAction.RETRY)
         return ActionResult(outcome, f"{self.task} is open again.", self.task)
 
 
@@ -191,25 +216,29 @@ class DependentTaskHandling(StrEnum):
     DROP = auto()
 
 
-class DropTaskAction(BoardAction, frozen=True):
+class DropTaskAction(ActionOnSubject, frozen=True):
     """Removes a task from the board.
 
     A dropped task no longer blocks the tasks that depend on it. So those dependents are stopped or dropped first,
     starting with the last, and no agent can claim a dependent in between. If the action is interrupted, repeating it
     completes the remaining steps.
+
+    ``shown_dependents`` are the tasks about which the person was asked. The action is refused if another one waits.
     """
 
     task: str
     reason: str = ""
     dependents: DependentTaskHandling = DependentTaskHandling.CONTINUE
+    shown_dependents: tuple[str, ...] | None = None
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        reason = self.reason.strip() or DEFAULT_DROP_REASON
-        if len(reason) > limits.TEXT_CHARS_MAX:  # the statechart would say so only after the dependents are gone
-            raise InvalidActionInput(f"the reason may have {limits.TEXT_CHARS_MAX:,} characters; shorten it")
+        reason = require_nonblank_text(self.reason.strip() or DEFAULT_DROP_REASON, "reason")
         board = sender.board
         tasks = (await sender.board.read()).tasks
         waiting = list_all_waiting_dependents(self.task, tasks)
+        if waiting:
+            require_same_attempt(self.seen, self.task, tasks[self.task])
+            self._require_dependents_shown(tasks)
         message = f"{self.task} is dropped."
         progress = ""
         if waiting and self.dependents is DependentTaskHandling.CONTINUE:
@@ -228,9 +257,41 @@ class DropTaskAction(BoardAction, frozen=True):
                 require_step_accepted(await step(name, f"it comes after {self.task}, which was dropped"), progress)
                 progress = f"Of the tasks after {self.task}, these are already {fate}: {format_name_list(due[:count])}."
             message += f" The tasks after it are {fate}: {format_name_list(waiting)}."
-        outcome = await sender.send_steering_step(self.task, reason, board.drop, SteeringAction.DROP)
+        drop = partial(board.drop, seen=self.seen)
+        outcome = await sender.send_steering_step(self.task, reason, drop, SteeringAction.DROP)
         require_step_accepted(outcome, progress)
         return ActionResult(outcome, message, self.task)
+
+    def _require_dependents_shown(self, tasks: Mapping[str, BoardTask]) -> None:
+        if self.shown_dependents is None:
+            return
+        if unseen := sorted(set(list_direct_dependents(self.task, tasks)).difference(self.shown_dependents)):
+            raise ActionError(
+                f"further tasks now wait for {self.task}: {format_name_list(unseen)}. "
+                "Nothing was done. Begin again, and decide about them too"
+            )
+
+
+async def _find_task_ids(sender: ActionSender, names: Sequence[str]) -> list[str]:
+    """Return the distinct ids for ``names``, which are ids or titles. The statechart refuses unknown ones."""
+    if len(names) == 1 and derive_task_id(names[0]) == names[0] and await sender.find_task(names[0]):
+        return list(names)  # the usual case needs no read of the whole board
+    tasks = (await sender.board.read()).tasks if names else {}
+    return list(dict.fromkeys(name if name in tasks else _find_id_by_title(name, tasks) for name in names))
+
+
+def _find_id_by_title(title: str, tasks: Mapping[str, BoardTask]) -> str:
+    wanted = normalize_wording(title)
+    matching = [name for name, task in tasks.items() if normalize_wording(task.title) == wanted]
+    kept = [name for name in matching if tasks[name].state != TaskState.DROPPED] or matching
+    if len(kept) > 1:
+        raise ActionError(f"several tasks have the title {to_short_line(title)}; give one id: {format_name_list(kept)}")
+    if kept:
+        return kept[0]
+    name = derive_task_id(title)
+    if name in tasks and normalize_wording(name) != wanted:  # the id has lost a part of the title, as for C++ and C#
+        raise ActionError(f"no task has the id or the title {to_short_line(title)}; `swoosh tasks` lists them")
+    return name
 
 
 def _omit_none_fields(**members: object) -> dict[str, object]:

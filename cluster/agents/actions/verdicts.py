@@ -5,7 +5,14 @@ from collections.abc import Iterable
 
 import msgspec
 
-from cluster.agents.actions.base import ActionError, ActionResult, ActionSender, BoardAction, require_nonblank_text
+from cluster.agents.actions.base import (
+    ActionError,
+    ActionOnSubject,
+    ActionResult,
+    ActionSender,
+    require_nonblank_text,
+    require_short_text,
+)
 from cluster.agents.policy.scrubbing import SecretScrubber
 from swoosh.regions.board.verdicts import APPROVE, QUOTE_CHARS_MAX, REJECT
 from swoosh.state import LineComment
@@ -33,7 +40,7 @@ class RawLineComment(msgspec.Struct, frozen=True):
         return LineComment(self.file, self.line, self.text, quote, self.removed)
 
 
-class VerdictAction(BoardAction, frozen=True):
+class VerdictAction(ActionOnSubject, frozen=True):
     """Is the base class for approvals and rejections.
 
     ``commit`` identifies the submission that the person has reviewed. If the task has a different submission by now,
@@ -55,12 +62,12 @@ class ApproveSubmission(VerdictAction, frozen=True):
                 "an approval cannot carry comments on lines, so yours would be lost. Request changes, or delete them"
             )
         commit = require_nonblank_text(self.commit, "commit")
-        reason = self.reason.strip()
-        outcome = await sender.board.judge(self.task, commit, APPROVE, reason, idem_key=sender.idem_key)
+        reason = require_short_text(self.reason.strip(), "note")
+        outcome = await sender.board.judge(self.task, commit, APPROVE, reason, seen=self.seen, idem_key=sender.idem_key)
         return ActionResult(outcome, f"{self.task} is approved.", self.task)
 
 
-class AllowPush(BoardAction, frozen=True):
+class AllowPush(ActionOnSubject, frozen=True):
     """Allows the submission ``commit``, whose push was withheld, to be pushed to the shared remote.
 
     Allowing the push does not approve the submission.
@@ -71,7 +78,7 @@ class AllowPush(BoardAction, frozen=True):
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
         outcome = await sender.board.allow_push(
-            self.task, require_nonblank_text(self.commit, "commit"), idem_key=sender.idem_key
+            self.task, require_nonblank_text(self.commit, "commit"), seen=self.seen, idem_key=sender.idem_key
         )
         return ActionResult(outcome, f"The work on {self.task} may be pushed. It still needs your approval.", self.task)
 
@@ -81,10 +88,11 @@ class RejectSubmission(VerdictAction, frozen=True):
 
     @classmethod
     def from_line_comments(
-        cls, task: str, commit: str, reason: str, comments: Iterable[LineComment]
+        cls, task: str, commit: str, reason: str, comments: Iterable[LineComment], seen: str | None = None
     ) -> RejectSubmission:
         """Build a rejection that carries these line comments."""
-        return cls(task, commit, reason, tuple(RawLineComment(**msgspec.structs.asdict(each)) for each in comments))
+        written = tuple(RawLineComment(**msgspec.structs.asdict(each)) for each in comments)
+        return cls(task, commit, reason, written, seen=seen)
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
         board = sender.board
@@ -97,5 +105,7 @@ class RejectSubmission(VerdictAction, frozen=True):
                 self.task, commit, reason, by=by, events=events, comments=comments, review=is_review
             )
         else:
-            outcome = await board.judge(self.task, commit, REJECT, reason, comments=comments, idem_key=sender.idem_key)
+            outcome = await board.judge(
+                self.task, commit, REJECT, reason, comments=comments, seen=self.seen, idem_key=sender.idem_key
+            )
         return ActionResult(outcome, f"Changes to {self.task} are requested.", self.task)

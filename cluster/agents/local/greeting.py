@@ -5,6 +5,7 @@ Scripts wait for the phrases "is ready" and "Ctrl-C stops" in that message.
 
 import shlex
 from contextlib import suppress
+from pathlib import Path
 
 from cluster.agents.adapters.registry import create_adapter, list_installed_agents
 from cluster.agents.forges.discovery import TASK_ISSUE_LABEL
@@ -59,8 +60,9 @@ async def build_ready_message(
         ]
     else:
         lines = [f"{membership.project} is ready. Agents begin on {flow}{checked}."]
+    go_there = "" if Path.cwd().is_relative_to(home.top) else f"cd {shlex.quote(str(home.top))} && "
     lines += [
-        f"Watch it:     {page}   (or type: swoosh open)",
+        f"Watch it:     {page}   (or type: {go_there}swoosh open)",
         'Add a task:   swoosh task add "Say what should be done"' + (f"   ({ready} can begin now)" if ready else ""),
     ]
     if forge and rules.delivery:

@@ -84,6 +84,8 @@ class McpAgentSession:
         """The tasks that it has, oldest first."""
         self.lost: dict[str, TaskAttempt] = {}
         """Tasks that a person has stopped, or that went to another agent while this machine was away."""
+        self.seen_marks: dict[tuple[str, str], str] = {}
+        """The mark with which each submission was last shown to the agent, by its task and its commit or evidence."""
         self._untold: dict[str, supervision.AttemptClaimLost] = {}
         """The stops that the agent has not been told of."""
         self._ended: dict[str, TaskAttempt] = {}

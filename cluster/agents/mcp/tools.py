@@ -51,6 +51,7 @@ from swoosh.hashing import refers_to_commit_or_evidence
 from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import AttemptCause, BoardTask, RunningCheck, TaskState
+from swoosh.subjects import mark_task
 
 LISTED_TASKS_MAX = 15
 _PAUSE_NOTICE_PREFIX = "Begin no task and no review now. Tell your user: "
@@ -104,6 +105,7 @@ class McpTools:
         found = _require_task(task, board)
         if found.removed:
             return f"{task_wording.capitalize_first_letter(describe_removed_task(task, found))}."
+        session.seen_marks[task, found.commit or found.evidence] = mark_task(found)
         since = (
             (await session.repository.read_submission_diff(found.commit, found.branch, board.rules)).since
             if found.commit
@@ -224,7 +226,8 @@ class McpTools:
         work = found.commit or found.evidence
         named = work if refers_to_commit_or_evidence(commit, work) else commit
         why = text.sanitize_text_beginning(reason, 4 * text.CHARS)
-        _require_accepted(await connection.board.judge(task, named, APPROVE if approve else REJECT, why))
+        seen = session.seen_marks.get((task, named))
+        _require_accepted(await connection.board.judge(task, named, APPROVE if approve else REJECT, why, seen=seen))
         return f"Recorded. {task} is {(await connection.read_board()).tasks[task].state} now."
 
     @_with_task_updates_appended

@@ -24,6 +24,7 @@ from cluster.agents.page.responses import PageError, build_json_response, format
 from swoosh.client import Unknown
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.outcome import Code
+from swoosh.subjects import SUBJECT_GUARD
 
 routes = web.RouteTableDef()
 
@@ -98,4 +99,5 @@ def _describe_unaccepted_action(error: ActionNotAccepted) -> tuple[HTTPStatus, s
     if outcome.code == Code.NO_LEADER:
         sentence = "The cluster does not answer, so this was not done. Try again in a moment."
         return HTTPStatus.SERVICE_UNAVAILABLE, sentence, outcome.code
-    return HTTPStatus.CONFLICT, format_as_sentence(str(error).removeprefix(f"{outcome.code}: ")), outcome.code
+    code = "SUBJECT_CHANGED" if outcome.failing_guard == SUBJECT_GUARD else outcome.code
+    return HTTPStatus.CONFLICT, format_as_sentence(str(error).removeprefix(f"{outcome.code}: ")), code

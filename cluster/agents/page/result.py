@@ -16,6 +16,7 @@ from cluster.git.errors import RepositoryError
 from swoosh.client.tasks import FullBoardSnapshot
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
 from swoosh.state import TaskState
+from swoosh.subjects import Mark
 
 routes = web.RouteTableDef()
 
@@ -61,6 +62,7 @@ class _RevertRequest(msgspec.Struct, frozen=True):
 
     task: str
     reason: str = ""
+    seen: Mark | None = None
 
 
 @routes.get("/local/result")
@@ -85,7 +87,7 @@ async def post_revert(request: web.Request) -> web.Response:
     home = await page.require_clone()
     home.folder.mkdir(mode=0o700, exist_ok=True)
     try:
-        reverted = await revert_task(home, page.board, page.clock, sent.task, sent.reason, warnings.append)
+        reverted = await revert_task(home, page.board, page.clock, sent.task, sent.reason, warnings.append, sent.seen)
     except ValueError as error:
         raise PageError(HTTPStatus.CONFLICT, format_as_sentence(str(error))) from None
     return build_json_response({"message": reverted.message, "task": reverted.task, "warnings": warnings})

@@ -19,11 +19,17 @@ from swoosh.client import Board
 
 
 async def revert_task(
-    home: RepositoryHome, board: Board, clock: Clock, task: str, reason: str, notify: Callable[[str], None]
+    home: RepositoryHome,
+    board: Board,
+    clock: Clock,
+    task: str,
+    reason: str,
+    notify: Callable[[str], None],
+    seen: str | None = None,
 ) -> RevertResult:
     """Revert the merged ``task``, signing the steps with the key of the ``board``'s client.
 
-    Redact secrets in ``reason`` first, as every action of a person does.
+    Redact secrets in ``reason`` first, as every action of a person does. ``seen`` is the task's mark, if any.
     """
     await PROCESS_SCANNER.adopt_cluster_policy(board.client)
     if (redacted := get_secret_scanner().redact_text(reason)) != reason:
@@ -31,4 +37,4 @@ async def revert_task(
     workspaces = WorkspaceFactory(home, clock, read_sandbox_mode(home))
     reverter = TaskReverter(board, board.client.principal, GitMergeRepository(home, clock), workspaces)
     with guard_pushes(board):
-        return await reverter.revert_merged_task(task, redacted, notify)
+        return await reverter.revert_merged_task(task, redacted, notify, seen)

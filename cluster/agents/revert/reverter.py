@@ -38,6 +38,7 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.hashing import GENESIS_STATE_HASH
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import BoardTask, TaskRules, TaskState
+from swoosh.subjects import Subject, explain_changed_task
 
 LEASE_SECONDS = 120.0
 """The revert command claims its revert task for this many seconds.
@@ -93,8 +94,12 @@ class TaskReverter:
         self._workspaces = workspaces
         self._submissions = GitRepository(workspaces)
 
-    async def revert_merged_task(self, name: str, reason: str, notify: Callable[[str], None]) -> RevertResult:
+    async def revert_merged_task(
+        self, name: str, reason: str, notify: Callable[[str], None], seen: str | None = None
+    ) -> RevertResult:
         """Put the revert of a task into the merge queue, or else leave it to agents. ``notify`` receives warnings.
+
+        With the mark ``seen``, revert only the work that the task had then.
 
         Raises:
             ValueError: the task cannot be reverted, or the cluster has refused a step. The message says what to do.
@@ -102,6 +107,8 @@ class TaskReverter:
         """
         current = await self._board.read()
         _require_merged_task(name, current)
+        if seen is not None and (change := explain_changed_task(Subject.ATTEMPT, seen, name, current.tasks[name])):
+            raise ValueError(change)
         revert_id = policy.find_or_choose_revert_task_id(name, current.tasks)
         earlier = current.tasks.get(revert_id)
         if earlier is None or not earlier.is_finished:

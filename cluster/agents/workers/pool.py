@@ -49,7 +49,7 @@ from cluster.agents.workers.memory import MemoryTracker
 from cluster.agents.workers.run_budget import RunBudget
 from cluster.agents.workers.status import AgentActivity, AgentStatus
 from cluster.agents.workers.supervisor import SUPERVISION_POLL_SECONDS, run_in_background
-from cluster.common.text import to_short_line
+from cluster.common.text import format_name_list, to_short_line
 from cluster.runtime.clock import Clock, WakeupSignal, wait_for_future_or_deadline
 from cluster.runtime.randomness import Entropy
 from cluster.runtime.together import cancel_and_wait, run_until_first_ends
@@ -166,8 +166,11 @@ class SharedPoolState:
         """React to a ``transition`` on the board.
 
         If it may have made work available, wake the idle agents. If it affects running agents, have the board read
-        again.
+        again. `swoosh resume` also ends the agents' cooldowns.
         """
+        if transition == "AGENTS_RESUMED":
+            for pool in self.pools:
+                pool.end_cooldowns()
         if policy.can_change_available_tasks(transition, self._offers):
             self._wake_idle_agents()
         if policy.does_transition_affect_running_agents(
@@ -337,6 +340,12 @@ class LocalAgentPool:
         """The roles in which its agents wait for memory."""
         self.reminder_due = -inf
         """From when on the user is told of that again."""
+
+    def end_cooldowns(self) -> None:
+        """Let the pool's agents try again at once."""
+        for availability in self.availability.values():
+            availability.end_cooldown()
+        self.wake_presence_announcers()
 
     def wake_presence_announcers(self) -> None:
         """Wake the tasks that announce this pool's presence on the board, so that they report any change.
@@ -598,7 +607,9 @@ class PoolAgent(ABC):
         if cooldown := wait.cooldown:
             others = ", as do the others with its command" if self.pool.size[self.role] > 1 else ""
             doing = f"pauses for {duration_text(cooldown.until_ms - cooldown.since_ms)}{others}"
-            detail = f"{format_until_time(cooldown.until_ms)}: {wait.reason}"
+            scope = f", only for {format_name_list(sorted(cooldown.only_tasks))}" if cooldown.only_tasks else ""
+            doing += scope
+            detail = f"{format_until_time(cooldown.until_ms)}{scope}: {wait.reason}"
         if not wait.is_same_wait_as(self.pool.announced.get(self.role)):
             self.say(f"{doing}: {wait.reason}")
         self.pool.announced[self.role] = wait

@@ -12,16 +12,18 @@ Agents can work without an announcement. So a refusal is ignored.
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 
 from cluster.agents.councils.policy import seats
 from cluster.agents.leases import try_renew_lease
 from cluster.agents.policy.attempts.pool import PoolPresenceStatus, decide_pool_presence
 from cluster.agents.workers.pool import PoolAgent
+from cluster.common.text import sanitize_text_beginning
 from cluster.runtime.clock import WakeupSignal, run_with_timeout
 from cluster.runtime.together import cancel_and_wait
 from swoosh.client import Accepted, ClientError, Refused, Unknown
 from swoosh.facts import LeaseHolder
-from swoosh.state import AttemptRole
+from swoosh.state import AttemptRole, PoolPause
 
 PRESENT_SECONDS, RENEW_SECONDS = 900, 600
 """For how long an announcement holds, and after what time it is repeated."""
@@ -72,6 +74,7 @@ class _PresenceAnnouncer:
         """What the board was told last. None if it is unknown whether that has arrived."""
         self._told_labels = self._first.labels
         self._told_size = 0
+        self._told_pause_end_ms: int | None = None
         self._has_lease = False
         """Whether the last announcement was accepted. Only then may a heartbeat replace the next one."""
         self._due_ms = 0
@@ -109,9 +112,14 @@ class _PresenceAnnouncer:
                 )
 
     def _is_announcement_current(self) -> bool:
-        return self._told is self._compute_presence() and (
-            self._told is PoolPresenceStatus.GONE or self._told_labels == self._first.labels
+        if self._told is not self._compute_presence():
+            return False
+        pause = self._find_pause() if self._told is PoolPresenceStatus.PAUSED else None
+        has_same_details = (self._told_labels, self._told_pause_end_ms) == (
+            self._first.labels,
+            pause and pause.until_ms,
         )
+        return self._told is PoolPresenceStatus.GONE or has_same_details
 
     def _count_running_agents(self) -> int:
         return len(set(self._agents).intersection(self._pool.shared.running))
@@ -119,13 +127,21 @@ class _PresenceAnnouncer:
     def _compute_presence(self) -> PoolPresenceStatus:
         cooldown = self._first.availability.cooldown
         now_ms = self._first.connection.now_ms
-        shortage = self._pool.repository.shortage()
+        return decide_pool_presence(
+            self._count_running_agents(), cooldown, self._find_shortage(), now_ms, is_member=bool(self._first.member)
+        )
+
+    def _find_shortage(self) -> str | None:
         budget = self._pool.shared.budget
         if self._first.member and budget and (hold := budget.find_reason_to_block_new_runs()):
-            shortage = hold.reason  # or the cycle would wait for the member until its deadline
-        return decide_pool_presence(
-            self._count_running_agents(), cooldown, shortage, now_ms, is_member=bool(self._first.member)
-        )
+            return hold.reason  # or the cycle would wait for the member until its deadline
+        return self._pool.repository.shortage()
+
+    def _find_pause(self) -> PoolPause | None:
+        if shortage := self._find_shortage():
+            return PoolPause(shortage)
+        cooldown = self._first.availability.cooldown
+        return PoolPause(cooldown.why.message, cooldown.until_ms) if cooldown else None
 
     async def _renew_announcement(self, state: PoolPresenceStatus) -> None:
         due_ms = self._first.connection.now_ms + round(self._renew_seconds * 1000)
@@ -145,8 +161,13 @@ class _PresenceAnnouncer:
         self._told_labels = first.labels
         self._told_size = self._count_running_agents()
         self._has_lease = False
+        pause = self._find_pause() if state is PoolPresenceStatus.PAUSED else None
+        self._told_pause_end_ms = pause.until_ms if pause else None
+        if pause:
+            pause = PoolPause(sanitize_text_beginning(pause.reason) or "no reason was given", pause.until_ms)
         with suppress(ClientError):
-            outcome = await first.connection.board.announce(
+            announce = partial(
+                first.connection.board.announce,
                 self._pool.launcher.name,
                 first.role,
                 seconds=0 if state is PoolPresenceStatus.GONE else self._valid_seconds,
@@ -155,6 +176,11 @@ class _PresenceAnnouncer:
                 available=state is PoolPresenceStatus.AVAILABLE,
                 heartbeats=True,
             )
+            outcome = await announce(pause=pause)
+            if pause and isinstance(
+                outcome, Refused
+            ):  # the statechart of 0.14.0 takes no reason, or a policy forbids it
+                outcome = await announce()
             self._has_lease = isinstance(outcome, Accepted)
             if isinstance(outcome, Refused):
                 self._told = None if outcome.retryable or first.member else state

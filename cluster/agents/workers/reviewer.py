@@ -39,6 +39,7 @@ from swoosh.client import Accepted, Client, ClientError
 from swoosh.client.tasks import BoardSnapshot, Ending, Report
 from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.state import AttemptCause, AttemptOutcome, AttemptRole, BoardTask, TaskRules
+from swoosh.subjects import SUBJECT_GUARD, mark_task
 
 
 @dataclass(slots=True)
@@ -272,12 +273,13 @@ class Reviewer(PoolAgent):
         name = review.name
         work = review.task.commit or review.task.evidence
         word = REJECT if isinstance(verdict, ReviewerRejection) else APPROVE
+        seen = mark_task(review.task)
         outcome = await self.connection.propose_step_with_text(
-            lambda why, key: self.connection.board.judge(name, work, word, why, idem_key=key), verdict.reason
+            lambda why, key: self.connection.board.judge(name, work, word, why, seen=seen, idem_key=key), verdict.reason
         )
         if isinstance(outcome, Accepted):
             return await self._finish_with_verdict(review, verdict)
-        if is_refused_by_guard(outcome, "verdict_awaited"):
+        if is_refused_by_guard(outcome, "verdict_awaited", SUBJECT_GUARD):
             return await self._finish_as_too_late(review, "somebody else decided first")
         return await self._finish_without_verdict(
             review, outcomes.build_failed_ending(f"its verdict was refused: {outcome}")

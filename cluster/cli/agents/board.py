@@ -21,6 +21,11 @@ from swoosh.client import Accepted, Client, Key, Outcome
 
 user_key_option = create_key_option("Your key")
 task_argument = click.argument("task", shell_complete=complete_task_id)
+seen_option = click.option(
+    "--seen",
+    metavar="MARK",
+    help="The field Seen of `swoosh task show -o json`. The command is refused if what it is about has changed since.",
+)
 
 
 def exit_unless_accepted(outcome: Outcome) -> None:

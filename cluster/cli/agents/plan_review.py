@@ -29,6 +29,7 @@ from cluster.cli.common.messages import print_message
 from cluster.common.text import to_one_line
 from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.paths import exists
+from swoosh.client import mark_task
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, ProposedTask
 from swoosh.text import replace_unprintable
@@ -77,7 +78,7 @@ class PlanReview:
                     return True
                 case PromptChoice.ACCEPT | PromptChoice.REJECT:
                     now = self.read().tasks[self.name]
-                    if not has_pending_plan(now) or now.evidence != self.task.evidence:
+                    if not has_pending_plan(now) or mark_task(now) != mark_task(self.task):
                         self._print_edits_location()
                         return False
                 case PromptChoice.EDIT:
@@ -142,7 +143,7 @@ class PlanReview:
         """
         is_plain = tasks == get_pending_proposal(self.task) and not any(each.acceptance for each in tasks)
         sent = None if is_plain else tuple(ProposedTaskDraft(**get_proposed_task_fields(each)) for each in tasks)
-        if not self.perform(AcceptPlan(self.name, self.task.evidence, sent)):
+        if not self.perform(AcceptPlan(self.name, self.task.evidence, sent, seen=mark_task(self.task))):
             return False
         self._edits_file.unlink(missing_ok=True)
         return True
@@ -151,7 +152,8 @@ class PlanReview:
         if exists(self._edits_file):
             print_message("The agent gets its own plan and your comments, but not your edits.")
         reason = normalize_board_text(click.prompt("What must change", default="", show_default=False))
-        if not reason or not self.perform(RejectSubmission(self.name, self.task.evidence, reason)):
+        rejection = RejectSubmission(self.name, self.task.evidence, reason, seen=mark_task(self.task))
+        if not reason or not self.perform(rejection):
             return False
         self._print_edits_location()
         return True

@@ -30,6 +30,7 @@ from cluster.agents.policy.status.task_status import (
 )
 from cluster.agents.policy.status.task_wording import format_diff_command
 from cluster.agents.policy.submissions.unpushed import explain_pending_push
+from cluster.agents.policy.tasks.dropping import list_all_waiting_dependents
 from cluster.agents.policy.tasks.revert import describe_revert_status
 from cluster.agents.policy.views.needs import BoardNeedsCollector, NeedForPerson
 from cluster.agents.policy.views.source import BoardViewInputs
@@ -64,7 +65,7 @@ from cluster.common.text import SHORT_COMMIT_DIGITS, format_count_with_noun, to_
 from cluster.git.errors import RepositoryError
 from cluster.local_cluster.home import RepositoryHome
 from cluster.runtime.clock import SystemClock
-from swoosh.client import Board, Client, Key, Unknown
+from swoosh.client import Board, Client, Key, Unknown, mark_task
 from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.state import BoardTask, LineComment, TaskState
 from swoosh.text import replace_unprintable
@@ -225,20 +226,21 @@ class ReviewSession:
                 case PromptChoice.KEEP:
                     return False
                 case PromptChoice.REVERT:
-                    if self._try_revert_task(work.name, click.prompt("Why (optional)", default="", show_default=False)):
+                    if self._try_revert_task(work, click.prompt("Why (optional)", default="", show_default=False)):
                         return True
                 case PromptChoice.FOLLOW_UP:
                     text = click.prompt("What should be done", default="", show_default=False)
-                    if text and self._try_perform_action(AddFollowUpTask(work.name, text)):
+                    if text and self._try_perform_action(AddFollowUpTask(work.name, text, seen=mark_task(work.task))):
                         return True
                 case _:
                     _show_submission(work)
 
-    def _try_revert_task(self, name: str, reason: str) -> bool:
+    def _try_revert_task(self, work: TaskCommitReader, reason: str) -> bool:
         async def go(client: Client) -> bool:
+            board = Board(client, self.project)
             try:
                 reverted = await revert_task(
-                    self.home, Board(client, self.project), SystemClock(), name, reason, print_message
+                    self.home, board, SystemClock(), work.name, reason, print_message, mark_task(work.task)
                 )
             except (ValueError, RepositoryError) as error:
                 print_message(str(error))
@@ -272,21 +274,18 @@ class ReviewSession:
         ) != PromptChoice.SKIP:
             action: BoardAction
             if choice == PromptChoice.RETRY:
-                action = RetryTaskAction(
-                    name, click.prompt("A hint for the agent (optional)", default="", show_default=False)
-                )
-            elif dependents := ask_about_dependents(name, self.fetch_board()):
-                action = DropTaskAction(name, dependents=dependents)
+                hint = click.prompt("A hint for the agent (optional)", default="", show_default=False)
+                action = RetryTaskAction(name, hint, seen=mark_task(task))
+            elif dependents := ask_about_dependents(name, board := self.fetch_board()):
+                shown = tuple(list_all_waiting_dependents(name, board.tasks))
+                action = DropTaskAction(name, "", dependents, shown, seen=mark_task(task))
             else:
                 continue
-            # Both steps also undo newer work.
-            if _build_prompt_deduplication_key(name, self.fetch_board().tasks[name]) != _build_prompt_deduplication_key(
-                name, task
-            ):
-                print_message(f"Somebody has dealt with {name} meanwhile, so it is left as it is.")
+            if self._try_perform_action(action) or self._has_task_changed(name, task):
                 return
-            if self._try_perform_action(action):
-                return
+
+    def _has_task_changed(self, name: str, shown: BoardTask) -> bool:
+        return mark_task(self.fetch_board().tasks[name]) != mark_task(shown)
 
     def review_plan(self, name: str, task: BoardTask, *ways_out: PromptChoice) -> bool:
         """Let the user accept, edit or reject the plan that an agent has proposed for the goal ``task``.
@@ -318,10 +317,12 @@ class ReviewSession:
             choice := prompt_for_choice(work.name, *choices, PromptChoice.SKIP, PromptChoice.QUIT)
         ) != PromptChoice.SKIP:
             if choice == PromptChoice.APPROVE:
-                self._try_perform_action(ApproveSubmission(work.name, task.commit or task.evidence))
+                self._try_perform_action(
+                    ApproveSubmission(work.name, task.commit or task.evidence, seen=mark_task(task))
+                )
                 return
             if choice == PromptChoice.ALLOW_PUSH:
-                self._try_perform_action(AllowPush(work.name, task.commit))
+                self._try_perform_action(AllowPush(work.name, task.commit, seen=mark_task(task)))
                 return
             if choice == PromptChoice.REJECT:
                 draft = self._request_changes(work, change, draft)
@@ -354,7 +355,7 @@ class ReviewSession:
             )
             shown = work.task.commit or work.task.evidence
             if choice == PromptChoice.SEND and self._try_perform_action(
-                RejectSubmission.from_line_comments(work.name, shown, reason, comments)
+                RejectSubmission.from_line_comments(work.name, shown, reason, comments, mark_task(work.task))
             ):
                 return None
             if choice != PromptChoice.EDIT:
@@ -365,7 +366,8 @@ class ReviewSession:
         click.echo(replace_unprintable("\n".join(_format_question(task))))
         while prompt_for_choice(name, PromptChoice.ANSWER, PromptChoice.SKIP, PromptChoice.QUIT) == PromptChoice.ANSWER:
             typed = click.prompt("Your answer", default="", show_default=False).strip()
-            if typed and self._try_perform_action(build_answer_action(name, task, typed)):
+            action = build_answer_action(name, task, typed, seen=mark_task(task))
+            if typed and (self._try_perform_action(action) or self._has_task_changed(name, task)):
                 return
 
     def _try_perform_action(self, action: BoardAction) -> bool:
@@ -397,7 +399,7 @@ def _build_prompt_deduplication_key(name: str, task: BoardTask) -> Hashable:
 
     `swoosh review` uses the key to prompt the user only once for each such event.
     """
-    return name, task.claims, task.state, task.open_request.number if task.open_request else 0
+    return name, task.claims, task.state, task.open_request.number if task.open_request else 0, task.holds
 
 
 def _show_submission(work: TaskCommitReader, since: str | None = None) -> TaskDiff | None:

@@ -23,7 +23,7 @@ from cluster.agents.actions.tasks import (
 )
 from cluster.agents.policy.tasks.dropping import list_all_waiting_dependents
 from cluster.cli.agents.acting import find_task_or_exit, perform_board_action_or_exit
-from cluster.cli.agents.board import run_with_cluster_client, task_argument, user_key_option
+from cluster.cli.agents.board import run_with_cluster_client, seen_option, task_argument, user_key_option
 from cluster.cli.agents.choices import PromptChoice, is_interactive_terminal, prompt_for_choice
 from cluster.cli.agents.project_choice import (
     all_projects_option,
@@ -31,13 +31,14 @@ from cluster.cli.agents.project_choice import (
     run_for_all_projects,
     warn_of_unused_default,
 )
+from cluster.cli.common.completion import complete_task_id
 from cluster.cli.common.connection import CommandConnection, add_connection_options
 from cluster.cli.common.messages import exit_with_error, print_message
 from cluster.cli.common.options import CommandFunction
 from cluster.cli.common.project_options import project_option
 from cluster.common.text import format_name_list, to_one_line
 from swoosh import limits
-from swoosh.client import Board, Key
+from swoosh.client import Board, Key, mark_task
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.rewording import REJECT_ADVICE
 from swoosh.state import PRIORITY_LOWEST, BoardTask, TaskState
@@ -51,10 +52,13 @@ from swoosh.state import PRIORITY_LOWEST, BoardTask, TaskState
     is_flag=True,
     help="Give this answer to the agents of all tasks. `swoosh task answers` lists such answers.",
 )
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
-def answer(connection: CommandConnection, project: str, key: Key, task: str, text: str, for_all: bool) -> None:
+def answer(
+    connection: CommandConnection, project: str, key: Key, task: str, text: str, for_all: bool, seen: str | None
+) -> None:
     """Answer an agent's question, or its request for a permission.
 
     If the agent is still running, it goes on with your answer. If the agent offers choices, give the id or the label of
@@ -63,7 +67,7 @@ def answer(connection: CommandConnection, project: str, key: Key, task: str, tex
     """
     if not text.strip():
         raise click.UsageError(f"the answer is empty; `swoosh task retry {task}` opens the task without one")
-    action = build_answer_action(task, find_task_or_exit(connection, project, task), text, for_all=for_all)
+    action = build_answer_action(task, find_task_or_exit(connection, project, task), text, for_all=for_all, seen=seen)
     print_message(perform_board_action_or_exit(connection, project, key, action).message)
 
 
@@ -87,45 +91,50 @@ def message(connection: CommandConnection, project: str, key: Key, task: str, te
 @click.command(epilog="Example: swoosh task stop parser 'It goes the wrong way'")
 @task_argument
 @click.argument("reason", default=DEFAULT_STOP_REASON)
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
-def stop(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
+def stop(connection: CommandConnection, project: str, key: Key, task: str, reason: str, seen: str | None) -> None:
     """Stop the work on a task until you retry it.
 
     Its agent saves what it has written, and this does not count as a failed attempt. No agent takes the task until
     `swoosh task retry`. To let the next agent take it at once, use `swoosh task release` instead.
     """
-    perform_board_action_or_exit(connection, project, key, StopTaskAction(task, reason))
+    perform_board_action_or_exit(connection, project, key, StopTaskAction(task, reason, seen=seen))
     print_message(f"{task} is stopped. `swoosh task retry {task}` lets the agents go on with it.")
 
 
 @click.command(epilog="Example: swoosh task release parser")
 @task_argument
 @click.argument("reason", default=DEFAULT_RELEASE_REASON)
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
-def release(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
+def release(connection: CommandConnection, project: str, key: Key, task: str, reason: str, seen: str | None) -> None:
     """Take a task away from the agent that works on it.
 
     The task is open again, so any agent may take it at once. To keep agents off it, use `swoosh task stop` instead.
     """
-    print_message(perform_board_action_or_exit(connection, project, key, ReleaseTaskAction(task, reason)).message)
+    action = ReleaseTaskAction(task, reason, seen=seen)
+    print_message(perform_board_action_or_exit(connection, project, key, action).message)
 
 
 @click.command(epilog="Example: swoosh task retry parser 'Start from the grammar'")
 @task_argument
 @click.argument("reason", default=DEFAULT_RETRY_REASON)
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
-def retry(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
-    """Open a stuck or finished task again.
+def retry(connection: CommandConnection, project: str, key: Key, task: str, reason: str, seen: str | None) -> None:
+    """Open a stuck, given-up or finished task again.
 
     Its next attempt gets the reason as a hint. A task that has spent its budget gets a new budget.
     """
-    print_message(perform_board_action_or_exit(connection, project, key, RetryTaskAction(task, reason)).message)
+    action = RetryTaskAction(task, reason, seen=seen)
+    print_message(perform_board_action_or_exit(connection, project, key, action).message)
 
 
 @click.command(epilog="Example: swoosh task drop parser")
@@ -137,19 +146,33 @@ def retry(connection: CommandConnection, project: str, key: Key, task: str, reas
     help="What happens to the tasks that wait for it: they continue without its work, stop until you retry them, or "
     "are dropped too. Default: ask in a terminal, and otherwise continue.",
 )
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
-def drop(connection: CommandConnection, project: str, key: Key, task: str, reason: str, dependents: str | None) -> None:
+def drop(
+    connection: CommandConnection,
+    project: str,
+    key: Key,
+    task: str,
+    reason: str,
+    dependents: str | None,
+    seen: str | None,
+) -> None:
     """Drop a task that is no longer wanted.
 
     An agent that works on it is interrupted, and its work is saved. If other tasks wait for it, this names them.
     `swoosh task retry` brings a dropped task back.
     """
+    shown = None
     if dependents is None and is_interactive_terminal() and not connection.is_json_output:
         board = run_with_cluster_client(connection, lambda client: Board(client, project).read())
         dependents = ask_about_dependents(task, board) or exit_with_error(f"{task} was not dropped")
-    action = DropTaskAction(task, reason, DependentTaskHandling(dependents or DependentTaskHandling.CONTINUE))
+        shown = tuple(list_all_waiting_dependents(task, board.tasks))
+        if shown and seen is None:
+            seen = mark_task(board.tasks[task])
+    handling = DependentTaskHandling(dependents or DependentTaskHandling.CONTINUE)
+    action = DropTaskAction(task, reason, handling, shown, seen=seen)
     print_message(perform_board_action_or_exit(connection, project, key, action).message)
 
 
@@ -225,7 +248,15 @@ def convert_hint_options_to_task_fields(
 @task_argument
 @click.option("--title", help="The new title.")
 @click.option("--text", help="The new text, in Markdown. With -, it is read from standard input.")
+@click.option(
+    "--after",
+    multiple=True,
+    metavar="TASK",
+    shell_complete=complete_task_id,
+    help="The id or title of a task that must be merged before this one begins. May be repeated; '' for none.",
+)
 @add_task_hint_options
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
@@ -236,27 +267,32 @@ def edit(
     task: str,
     title: str | None,
     text: str | None,
+    after: tuple[str, ...],
     priority: int | None,
     labels: tuple[str, ...],
     files: tuple[str, ...],
     acceptance: str | None,
+    seen: str | None,
 ) -> None:
     """Change a task's text, priority or other fields.
 
-    Without an option, this opens title and text in your editor. Title, text and acceptance command can be changed only
-    while the task is open or stuck, so if an agent is working on the task, stop the task first. --label and --file
-    replace the task's earlier labels and files.
+    Without an option, this opens title and text in your editor. Title, text, dependencies and acceptance command can be
+    changed only while the task is open or stuck, so if an agent is working on the task, stop the task first. --after,
+    --label and --file replace the task's earlier dependencies, labels and files.
     """
     revision = convert_hint_options_to_task_fields(priority, labels, files, acceptance)
+    if after:
+        revision["after"] = tuple(filter(None, after))
     if text == "-":
         text = sys.stdin.read().strip()
     uses_editor = title is None and text is None and not revision
     if uses_editor:
-        title, text = _edit_task_in_editor(task, find_task_or_exit(connection, project, task))
+        shown = find_task_or_exit(connection, project, task)
+        seen = mark_task(shown) if seen is None else seen
+        title, text = _edit_task_in_editor(task, shown)
+    action = ModifyTask(task, title, text, **revision, seen=seen)
     try:
-        print_message(
-            perform_board_action_or_exit(connection, project, key, ModifyTask(task, title, text, **revision)).message
-        )
+        print_message(perform_board_action_or_exit(connection, project, key, action).message)
     except click.exceptions.Exit:
         if uses_editor:
             print_message(f"This is what you wrote:\n\n{title}\n\n{text}")
@@ -314,7 +350,10 @@ def pause(connection: CommandConnection, project: str, is_all: bool, key: Key, n
 @user_key_option
 @add_connection_options
 def resume(connection: CommandConnection, project: str, is_all: bool, key: Key) -> None:
-    """Let the agents go on after `swoosh pause`."""
+    """Let the agents go on after `swoosh pause`.
+
+    Agents that have paused by themselves, as for a usage limit or a missing login, try again at once.
+    """
 
     def resume_project(name: str) -> None:
         done = perform_board_action_or_exit(connection, name, key, ResumeAgents())

@@ -22,6 +22,7 @@ from cluster.cli.agents.board import (
     require_user_repository,
     run_with_client_and_report_git_errors,
     run_with_cluster_client,
+    seen_option,
     task_argument,
     user_key_option,
 )
@@ -33,7 +34,7 @@ from cluster.cli.common.output import print_json
 from cluster.cli.common.project_options import project_option
 from cluster.common.text import to_one_line
 from cluster.local_cluster.home import RepositoryHome
-from swoosh.client import Board, Client, Key
+from swoosh.client import Board, Client, Key, mark_task
 from swoosh.client.tasks import FullBoardSnapshot
 from swoosh.state import AttemptRole, BoardTask, TaskState
 
@@ -79,7 +80,7 @@ def show(connection: CommandConnection, project: str, task: str) -> None:
             click.echo(council_tasks.format_council_task(planned))
         return
     if connection.is_json_output:
-        print_json(msgspec.to_builtins(found))
+        print_json(msgspec.to_builtins(found) | {"Seen": mark_task(found)})
         return
     if found.removed:
         click.echo(to_plain_text("\n".join(task_wording.format_task_details(task, seen))))
@@ -144,7 +145,7 @@ def _find_transcript_path(home: RepositoryHome | None, file_name: str) -> Path |
     multiple=True,
     metavar="TASK",
     shell_complete=complete_task_id,
-    help="A task that must be merged before this one begins. May be repeated.",
+    help="The id or title of a task that must be merged before this one begins. May be repeated.",
 )
 @click.option("--id", "name", help="The task's id, a short name. Default: made from the title.")
 @click.option(
@@ -232,25 +233,28 @@ def _add_tasks_from_plan(
 @task.command("follow-up", epilog="Example: swoosh task follow-up parser 'Bring back the test for empty files'")
 @task_argument
 @click.argument("text")
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
-def follow_up(connection: CommandConnection, project: str, key: Key, task: str, text: str) -> None:
+def follow_up(connection: CommandConnection, project: str, key: Key, task: str, text: str, seen: str | None) -> None:
     """Ask for more work on a merged task.
 
     The work stays merged. The command adds a new task. Its agent gets your text, and the merged task's summary and
     findings.
     """
-    print_message(perform_board_action_or_exit(connection, project, key, AddFollowUpTask(task, text)).message)
+    action = AddFollowUpTask(task, text, seen=seen)
+    print_message(perform_board_action_or_exit(connection, project, key, action).message)
 
 
 @task.command(epilog="Example: swoosh task revert parser 'It breaks old files'")
 @task_argument
 @click.argument("reason", default="")
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
-def revert(connection: CommandConnection, project: str, key: Key, task: str, reason: str) -> None:
+def revert(connection: CommandConnection, project: str, key: Key, task: str, reason: str, seen: str | None) -> None:
     """Undo a merged task, through the merge queue.
 
     This adds the task revert-TASK, and submits and approves the revert with your key. It is then checked and merged
@@ -263,7 +267,9 @@ def revert(connection: CommandConnection, project: str, key: Key, task: str, rea
     home = require_user_repository("task revert")
     clock = SystemClock()
     result = run_with_client_and_report_git_errors(
-        connection, lambda client: revert_task(home, Board(client, project), clock, task, reason, print_message), key
+        connection,
+        lambda client: revert_task(home, Board(client, project), clock, task, reason, print_message, seen),
+        key,
     )
     print_message(result.message)
     if connection.is_json_output:

@@ -17,6 +17,7 @@ from cluster.cli.agents.board import (
     find_current_repository,
     run_with_client_and_report_git_errors,
     run_with_cluster_client,
+    seen_option,
     task_argument,
     user_key_option,
 )
@@ -51,20 +52,23 @@ def _parse_line_comments(_: click.Context, __: click.Parameter, texts: tuple[str
 @task_argument
 @click.argument("reason", default="")
 @_commit_option
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
-def approve(connection: CommandConnection, project: str, key: Key, task: str, reason: str, commit: str) -> None:
+def approve(
+    connection: CommandConnection, project: str, key: Key, task: str, reason: str, commit: str, seen: str | None
+) -> None:
     """Approve a task's work, so that it is merged.
 
     If TASK is a goal, this accepts its plan, and the plan's tasks are added to the board.
     """
-    if planned := _find_council_task_to_judge(connection, project, task, commit):
+    if planned := _find_council_task_to_judge(connection, project, task, commit, seen):
         send_council_verdicts(connection, project, key, [CouncilVerdict(task, planned.result_id, "approve", reason)])
         return
     found = find_task_or_exit(connection, project, task)
     work = _resolve_submission_to_judge(task, found, commit)
-    perform_board_action_or_exit(connection, project, key, ApproveSubmission(task, work, reason))
+    perform_board_action_or_exit(connection, project, key, ApproveSubmission(task, work, reason, seen=seen))
     added = ", ".join(each.id for each in get_pending_proposal(found))
     then = f"These tasks are added: {added}" if added else f"`swoosh task show {task}` says what happens next."
     print_message(to_one_line(f"Approved {task} ({work}). {then}"))
@@ -86,6 +90,7 @@ def approve(connection: CommandConnection, project: str, key: Key, task: str, re
     help="A comment on a line, which the next attempt gets with the code. FILE is relative to the top of the "
     "repository. Line 0 is the whole file, and -12 is line 12 before the change. May be repeated.",
 )
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
@@ -97,12 +102,13 @@ def reject(
     reason: str,
     commit: str,
     comments: Sequence[LineComment],
+    seen: str | None,
 ) -> None:
     """Reject a task's work, and say what is wrong.
 
     The task is opened again, and its next attempt gets your reason and comments.
     """
-    if planned := _find_council_task_to_judge(connection, project, task, commit):
+    if planned := _find_council_task_to_judge(connection, project, task, commit, seen):
         if comments:
             exit_with_error(
                 "the task of a council's plan has no lines to comment on; put your comments into the reason"
@@ -123,7 +129,7 @@ def reject(
         comments = run_with_client_and_report_git_errors(
             connection, lambda _: add_code_quotes(home, rules, task, found, comments), key
         )
-    action = RejectSubmission.from_line_comments(task, work, reason, comments)
+    action = RejectSubmission.from_line_comments(task, work, reason, comments, seen)
     perform_board_action_or_exit(connection, project, key, action)
     print_message(to_one_line(f"Rejected {task} ({work}). Its next attempt gets your reason."))
 
@@ -132,27 +138,31 @@ def reject(
 @task_argument
 @click.argument("criterion")
 @click.argument("reason")
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
-def unmet(connection: CommandConnection, project: str, key: Key, task: str, criterion: str, reason: str) -> None:
+def unmet(
+    connection: CommandConnection, project: str, key: Key, task: str, criterion: str, reason: str, seen: str | None
+) -> None:
     """Say that a criterion of a brief is not met.
 
     TASK is the id of the brief, and CRITERION is the id of the criterion. `swoosh report` shows both, with each
     criterion's id in brackets. Your verdict replaces the verdict of the verifier (the agent that checks the criteria).
     The council plans more work, and its next verifier gets your reason.
     """
-    action = MarkCriterionUnmet(task, criterion, reason)
+    action = MarkCriterionUnmet(task, criterion, reason, seen=seen)
     print_message(perform_board_action_or_exit(connection, project, key, action).message)
 
 
 @click.command("allow-push", epilog="Example: swoosh task allow-push parser")
 @task_argument
 @_commit_option
+@seen_option
 @project_option
 @user_key_option
 @add_connection_options
-def allow_push(connection: CommandConnection, project: str, key: Key, task: str, commit: str) -> None:
+def allow_push(connection: CommandConnection, project: str, key: Key, task: str, commit: str, seen: str | None) -> None:
     """Let withheld work be pushed to the shared remote.
 
     Work that seems to contain a secret, or that changes a CI file, stays on the machine where it was done.
@@ -160,12 +170,12 @@ def allow_push(connection: CommandConnection, project: str, key: Key, task: str,
     needs your approval.
     """
     work = _resolve_submission_to_judge(task, find_task_or_exit(connection, project, task), commit)
-    perform_board_action_or_exit(connection, project, key, AllowPush(task, work))
+    perform_board_action_or_exit(connection, project, key, AllowPush(task, work, seen=seen))
     print_message(to_one_line(f"Allowed the push of {task} ({work}). It still needs your approval."))
 
 
 def _find_council_task_to_judge(
-    connection: CommandConnection, project: str, name: str, evidence: str
+    connection: CommandConnection, project: str, name: str, evidence: str, seen: str | None
 ) -> CouncilTaskRow | None:
     """Return the council's task with the id ``name``, or None if the council has no such task or the board has a task
     with that id.
@@ -178,6 +188,8 @@ def _find_council_task_to_judge(
         return None if planned is None or await ActionSender(Board(client, project)).find_task(name) else planned
 
     planned = run_with_cluster_client(connection, read)
+    if planned and seen is not None:
+        exit_with_error(f"task {name} is in a council's plan, and has no mark; name its result with --commit")
     if planned and evidence and not refers_to_commit_or_evidence(evidence, planned.evidence):
         exit_with_error(f"the result of task {name} is now {planned.evidence or 'missing'}; read it, and judge again")
     return planned

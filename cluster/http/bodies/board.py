@@ -18,6 +18,7 @@ from swoosh.client.tasks import BoardSnapshot, FullBoardSnapshot
 from swoosh.errors import Malformed
 from swoosh.state import find_project_hold
 from swoosh.status.council_tasks import CouncilTaskLister, CouncilTaskPage
+from swoosh.subjects import mark_rules, mark_task
 
 
 def require_project_can_have_board(project: state.Project) -> state.Project:
@@ -81,6 +82,8 @@ def encode_board_excerpt(
         "removed": board.totals.removed,
     }
     head = {**as_of, **numbers, "shown": shown, "queue": snapshot.queue, "usage": snapshot.usage}
+    head["seen"] = {name: mark_task(tasks[name]) for name in names if name in tasks}
+    head["rules_seen"] = mark_rules(board.rules)
     return _encode_board_chunks(
         project,
         board.council,

@@ -13,12 +13,13 @@ export const PRIORITIES = ["Urgent", "High", "Normal", "Low", "Lowest"];
 const ACTIONS = { add, goal, edit, message, stop, retry, drop, revert, "follow-up": followUp, pause, resume, budgets };
 let isStarting = false;
 
-/** Begins one of the `ACTIONS`. `task` is the id of the task that it is about, if any. */
-export async function run(name, { project, task = null }) {
+/** Begins one of the `ACTIONS`. `task` is the id of the task that it is about, if any, and `seen` the mark of what
+ * the user has on the screen. */
+export async function run(name, { project, task = null, seen = null }) {
   if (isStarting) return; // some actions read first, and a second click must not open a second dialog
   isStarting = true;
   try {
-    await ACTIONS[name](project, task);
+    await ACTIONS[name]({ project, task, seen });
   } catch (failure) {
     if (!(failure instanceof Failed)) throw failure;
     toast(failure.message, "bad");
@@ -29,10 +30,10 @@ export async function run(name, { project, task = null }) {
 
 // --- tasks -----------------------------------------------------------------------------------------------------------
 
-function add(project) {
+function add({ project }) {
   const toGoal = () => {
     shown.close();
-    goal(project);
+    goal({ project });
   };
   const offer = element(
     "p",
@@ -47,11 +48,11 @@ function add(project) {
     submit: "Add task",
     isWide: true,
     onSubmit: ({ title, text, after, ...hints }) =>
-      send("add", { title, text, after: [...new Set(idsIn(after))], ...hintsIn(hints) }),
+      send("add", { title, text, after: listIn(after), ...hintsIn(hints) }),
   });
 }
 
-function goal(project) {
+function goal({ project }) {
   const body = [
     field(
       "What do you want?",
@@ -73,20 +74,22 @@ function goal(project) {
   formDialog({ title: "Plan a goal", draft, body, submit: "Plan it", isWide: true, onSubmit });
 }
 
-async function edit(project, task) {
+async function edit({ project, task }) {
   const old = await get("view/task", { project, task });
   const oldTitle = old.title.replaceAll("\n", " ");
+  const oldAfter = old.after.map(({ id }) => id);
   formDialog({
     title: `Edit ${task}`,
     draft: new Draft(project, task, "edit"),
-    body: [...titleAndText(oldTitle, old.text), hintFields(old)],
+    body: [...titleAndText(oldTitle, old.text), dependencies(project, task, oldAfter), hintFields(old)],
     submit: "Save",
     isWide: true,
-    onSubmit: ({ title, text, ...hints }) => {
-      const before = { ...old, title: oldTitle };
+    reopen: () => edit({ project, task }),
+    onSubmit: ({ title, text, after, ...hints }) => {
+      const before = { ...old, title: oldTitle, after: oldAfter };
       const differs = ([name, value]) => JSON.stringify(value) !== JSON.stringify(before[name]);
-      const changes = Object.entries({ title, text, ...hintsIn(hints) }).filter(differs);
-      return send("edit", { task, ...Object.fromEntries(changes) });
+      const changes = Object.entries({ title, text, after: listIn(after), ...hintsIn(hints) }).filter(differs);
+      return send("edit", { task, seen: old.seen, ...Object.fromEntries(changes) });
     },
   });
 }
@@ -135,15 +138,14 @@ export function titleAndText(title, text) {
   ];
 }
 
-function idsIn(text) {
-  return text.split(/[\s,]+/).filter(Boolean);
-}
-
-/** A field for ids of tasks. Buttons below it offer the unfinished tasks that match its last word. */
-function dependencies(project) {
-  const lastWord = () => input.value.match(/[^\s,]*$/)[0];
+/** A field for the ids or titles of the tasks that come before `task`. Buttons below it offer the unfinished tasks that
+ * match what follows its last comma. */
+function dependencies(project, task = null, after = []) {
+  const lastItem = () => input.value.split(",").at(-1).trim();
+  const earlierItems = () => listIn(input.value.replace(/[^,]*$/, ""));
+  const format = (items) => items.map((item) => `${item}, `).join("");
   const choose = (id) => {
-    input.value = `${input.value.slice(0, input.value.length - lastWord().length)}${id}, `;
+    input.value = format([...earlierItems(), id]);
     input.dispatchEvent(new Event("input", { bubbles: true }));
     input.focus();
   };
@@ -154,7 +156,7 @@ function dependencies(project) {
     const typed = input.value;
     const query = {
       project,
-      q: lastWord().slice(0, 64),
+      q: lastItem().slice(0, 64),
       state: "OPEN,CLAIMED,STUCK,DONE,ACCEPTED",
       limit: SUGGESTIONS,
     };
@@ -164,16 +166,22 @@ function dependencies(project) {
     if (!board) return;
     const cards = board.columns
       .flatMap((column) => column.cards)
-      .filter(({ id }) => !idsIn(typed.slice(0, typed.length - lastWord().length)).includes(id));
+      .filter(({ id }) => id !== task && !earlierItems().includes(id));
     const offer = ({ id, title, state }) =>
-      button([stateIcon(state), id], { key: id, kind: "small", title, onclick: () => choose(id) });
+      button([stateIcon(state), element("span", { class: "truncate" }, title)], {
+        key: id,
+        kind: "small",
+        title: id,
+        onclick: () => choose(id),
+      });
     render(offers, cards.slice(0, SUGGESTIONS).map(offer));
   };
   const input = element("input", {
     type: "text",
     name: "after",
+    value: format(after),
     autocomplete: "off",
-    placeholder: "Tasks that must be merged first",
+    placeholder: "Titles or ids of the tasks that must be merged first, with commas between them",
     oninput: suggest,
   });
   const offers = element("div", { class: "row form-suggestions", role: "group", "aria-label": "Matching tasks" });
@@ -181,8 +189,9 @@ function dependencies(project) {
   return [field("Depends on", input), offers];
 }
 
-/** A dialog about a task, with a sentence and one field, whose text is sent as `member`. `more` follows it. */
-function askText(name, project, task, { title, about, label, more, member = "reason", submit, isDanger = false }) {
+/** A dialog about a task, with a sentence and one field, whose text is sent as `member`, together with `fixed`. `more`
+ * follows the field. */
+function askText(name, { project, task, seen }, { title, about, label, more, member = "reason", fixed, submit, isDanger }) {
   const input = element("textarea", { name: member, rows: 3, required: member === "text" });
   const body = [element("p", { class: "muted" }, about), field(label, input), more];
   formDialog({
@@ -191,13 +200,13 @@ function askText(name, project, task, { title, about, label, more, member = "rea
     body,
     submit,
     isDanger,
-    onSubmit: (values) => send(name, { task, ...values }),
+    onSubmit: (values) => send(name, { task, ...(seen && { seen }), ...fixed, ...values }),
   });
 }
 
-function message(project, task) {
+function message({ project, task }) {
   const about = "The agent that works on the task gets your message. Every later attempt gets it too.";
-  askText("message", project, task, {
+  askText("message", { project, task }, {
     title: `Send a message about ${task}`,
     about,
     label: "Message",
@@ -206,27 +215,29 @@ function message(project, task) {
   });
 }
 
-function stop(project, task) {
+function stop(shown) {
   const about =
     "The work so far is saved, and the attempt does not count as failed. No agent takes the task until you retry it.";
-  askText("stop", project, task, { title: `Stop ${task}?`, about, label: "Reason (optional)", submit: "Stop task" });
+  askText("stop", shown, { title: `Stop ${shown.task}?`, about, label: "Reason (optional)", submit: "Stop task" });
 }
 
-function retry(project, task) {
+function retry(shown) {
   const about =
     "The task opens again, and an agent makes a new attempt. If the task has spent its budget, it gets a new budget. Work that is merged stays merged.";
-  askText("retry", project, task, {
-    title: `Retry ${task}`,
+  askText("retry", shown, {
+    title: `Retry ${shown.task}`,
     about,
     label: "Hint for the next attempt (optional)",
     submit: "Retry task",
   });
 }
 
-async function drop(project, task) {
+async function drop(shown) {
+  const { project, task } = shown;
   const view = await get("view/task", { project, task });
   const waiting = view.dependents.filter(({ state }) => state === "OPEN" || state === "STUCK").map(({ id }) => id);
-  if (view.dependents_total > view.dependents.length) waiting.push("…");
+  const isWhole = view.dependents_total === view.dependents.length;
+  if (!isWhole) waiting.push("…");
   const option = (value, text) => element("option", { value }, text);
   const choices = element(
     "select",
@@ -235,20 +246,21 @@ async function drop(project, task) {
     option("drop", "Drop them, and all tasks after them"),
     option("continue", "Let them continue without its work"),
   );
-  askText("drop", project, task, {
+  askText("drop", shown, {
     title: `Drop ${task}?`,
     about: "The task leaves the board. To bring it back later, retry it.",
     label: "Reason (optional)",
     more: waiting.length > 0 && field("Tasks that wait for it", choices, waiting.join(", ")),
+    fixed: { shown_dependents: isWhole ? waiting : null },
     submit: "Drop task",
     isDanger: true,
   });
 }
 
-function revert(project, task) {
+function revert(shown) {
   const about = "Its changes are undone by a new task, which is checked and merged like any other. Later work stays.";
-  askText("revert", project, task, {
-    title: `Revert ${task}?`,
+  askText("revert", shown, {
+    title: `Revert ${shown.task}?`,
     about,
     label: "Reason (optional)",
     submit: "Revert task",
@@ -256,9 +268,9 @@ function revert(project, task) {
   });
 }
 
-function followUp(project, task) {
-  askText("follow-up", project, task, {
-    title: `Ask for a follow-up to ${task}`,
+function followUp(shown) {
+  askText("follow-up", shown, {
+    title: `Ask for a follow-up to ${shown.task}`,
     about: "This work stays merged. A new task is added, with your text and this task's summary and findings.",
     label: "What should be done?",
     member: "text",
@@ -267,7 +279,7 @@ function followUp(project, task) {
 }
 
 /** Lets the user overrule the verdict on a criterion of the brief `task`. */
-export function markUnmet(project, task, { id, text }) {
+export function markUnmet({ project, task, seen }, { id, text }) {
   const input = element("textarea", { name: "reason", rows: 3, required: true });
   formDialog({
     title: "This criterion is not met",
@@ -277,7 +289,7 @@ export function markUnmet(project, task, { id, text }) {
       field("What did you see?", input, "The council plans more work, and its next verifier gets your reason."),
     ],
     submit: "Plan it again",
-    onSubmit: ({ reason }) => send("unmet", { task, criterion: id, reason }),
+    onSubmit: ({ reason }) => send("unmet", { task, seen, criterion: id, reason }),
   });
 }
 
@@ -309,11 +321,11 @@ function pause() {
   });
 }
 
-function resume() {
-  return send("resume", {});
+function resume({ seen }) {
+  return send("resume", { seen });
 }
 
-async function budgets(project) {
+async function budgets({ project }) {
   const usage = await get("view/usage", { project, limit: 0 });
   const old = { day: usage.day_budget?.setting ?? "", task: usage.task_budget?.setting ?? "" };
   const input = (name) =>
@@ -329,10 +341,9 @@ async function budgets(project) {
   ];
   const onSubmit = (values) => {
     const changed = Object.entries(values).filter(([name, text]) => text !== old[name]);
-    return (
-      changed.length > 0 &&
-      send("budgets", Object.fromEntries(changed.map(([name, text]) => [name, text.trim() || "none"])))
-    );
+    const settings = Object.fromEntries(changed.map(([name, text]) => [name, text.trim() || "none"]));
+    return changed.length > 0 && send("budgets", { seen: usage.seen, ...settings });
   };
-  formDialog({ title: "Budgets", draft: new Draft(project, null, "budgets"), body, submit: "Save", onSubmit });
+  const draft = new Draft(project, null, "budgets");
+  formDialog({ title: "Budgets", draft, body, submit: "Save", onSubmit, reopen: () => budgets({ project }) });
 }

@@ -140,7 +140,7 @@ function moveFocus(place, step) {
 
 function pauseNotice({ project, pause }) {
   const resume = canAct(project)
-    ? button("Resume", { icon: "play", kind: "small", onclick: () => run("resume", { project }) })
+    ? button("Resume", { icon: "play", kind: "small", onclick: () => run("resume", { project, seen: pause.seen }) })
     : command("swoosh resume");
   const shown = notice("warn", withCode(pause.sentence));
   shown.append(element("span", { class: "push" }, resume));

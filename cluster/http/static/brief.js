@@ -19,7 +19,7 @@ export function briefSection({ task, title, headline, notes, commit, criteria, .
   const shown = rest > 0 && !folding.isUnfolded ? sorted.slice(0, CRITERIA_SHOWN) : sorted;
   const link = (name) => element("a", { class: "life-work", href: taskHref(project, name) }, name);
   const overrule = (each) =>
-    canAct(project) && button("Mark as not met", { kind: "small", onclick: () => markUnmet(project, task, each) });
+    canAct(project) && button("Mark as not met", { kind: "small", onclick: () => markUnmet({ project, task, seen: more.seen }, each) });
   const body = cardBody(
     element("p", { class: "muted small" }, notes.join(" "), !commit && ` ${headline}.`),
     criteriaList(shown, link, overrule),

@@ -169,9 +169,10 @@ function actions() {
     return element("span", { class: "row", title: hint }, badge("Read-only", "neutral", "lock"));
   }
   const [name, label, iconName] = board?.pause ? ["resume", "Resume", "play"] : ["pause", "Pause", "pause"];
+  const seen = board?.pause?.seen;
   const text = (words) => element("span", { class: "bar-label" }, words);
   return [
-    board && button(text(label), { key: "pause", icon: iconName, onclick: () => run(name, { project }) }),
+    board && button(text(label), { key: "pause", icon: iconName, onclick: () => run(name, { project, seen }) }),
     button(text("Add task"), { key: "add", icon: "plus", kind: "primary", onclick: () => run("add", { project }) }),
   ];
 }

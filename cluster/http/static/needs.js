@@ -1,10 +1,10 @@
 // "Needs you": what waits for a person, each with its action beside it. A read-only page shows the command instead.
 
 import { run } from "./actions.js";
-import { canAct, isLocal } from "./api.js";
+import { announceChange, canAct, isLocal } from "./api.js";
 import { element } from "./dom.js";
 import { ago, count, withCode } from "./format.js";
-import { answerForm, requestForm } from "./forms.js";
+import { answerForm, begunQuestions, questionKey, unsentAnswerNote } from "./forms.js";
 import { taskHref } from "./routes.js";
 import { badge, button, command, foldButton, icon, ignoreSecondClick, toneOf } from "./ui.js";
 
@@ -14,7 +14,8 @@ const BUTTONS = { retry: "Retry", budgets: "Raise budget", add: "Add a task", ed
 /** While somebody searches, the section is only hidden, so that an answer that they began stays. */
 export function needsSection({ project, needs, needs_total: total, all_done: allDone }, folding, isHidden) {
   const attributes = { key: "needs", id: "needs", class: "card", "aria-labelledby": "needs-title", hidden: isHidden };
-  if (!total) {
+  const unsent = canAct(project) ? unsentAnswers(project, needs) : [];
+  if (!total && unsent.length === 0) {
     const [title, text] = allDone
       ? [allDone.title, allDone.sentence]
       : ["Nothing needs you", "Questions and work to review appear here."];
@@ -48,6 +49,7 @@ export function needsSection({ project, needs, needs_total: total, all_done: all
     element(
       "ol",
       { class: "plain", onclick: ignoreSecondClick, toneOf },
+      unsent,
       shown.map((need) => needItem(need, project)),
     ),
     (folding.isUnfolded || shown.length < total) &&
@@ -60,7 +62,42 @@ export function needsSection({ project, needs, needs_total: total, all_done: all
 function mostUrgent(needs) {
   const room = SHOWN - needs.filter((need) => !need.task).length;
   const inUse = document.activeElement.closest(".need")?.dataset.key;
-  return needs.filter((need, number) => number < Math.max(room, 2) || !need.task || need.key === inUse);
+  return needs.filter((need, number) => number < Math.max(room, 2) || !need.task || keyOf(need) === inUse);
+}
+
+function questionOf({ task, title, seen, detail, request, actions }) {
+  return (request || actions.includes("answer")) && { task, title, seen, text: request?.text ?? detail, request };
+}
+
+function keyOf(need) {
+  const question = questionOf(need);
+  return question ? questionKey(question) : need.key;
+}
+
+/** If a question goes away while the user writes, its entry stays with their text until they discard it. */
+function unsentAnswers(project, needs) {
+  const listed = new Set(needs.map(keyOf));
+  const isGone = (question) => !listed.has(questionKey(question));
+  const item = (question) =>
+    element(
+      "li",
+      { key: questionKey(question), class: "need tone-neutral" },
+      element("span", { class: "need-icon" }, icon("question")),
+      element(
+        "div",
+        { class: "need-text" },
+        element(
+          "div",
+          { class: "need-title" },
+          element("h3", {}, element("a", { href: taskHref(project, question.task) }, question.title)),
+          badge("Earlier question"),
+        ),
+        element("p", { class: "need-question" }, question.text),
+      ),
+      element("div", { class: "row need-actions" }, unsentAnswerNote(project, question, announceChange)),
+      form(question, project),
+    );
+  return begunQuestions(project).filter(isGone).map(item);
 }
 
 function needItem(need, project) {
@@ -71,7 +108,7 @@ function needItem(need, project) {
   const output = need.request?.detail || (!isQuestion && need.detail);
   return element(
     "li",
-    { key: need.key, class: `need tone-${tone}` },
+    { key: keyOf(need), class: `need tone-${tone}` },
     element("span", { class: "need-icon" }, icon(need.icon)),
     element(
       "div",
@@ -98,25 +135,22 @@ function needItem(need, project) {
         { class: "output", tabindex: 0, role: "group", "aria-label": `Details of ${need.title}` },
         element("span", {}, output),
       ),
-    canAct(project) && form(need, project),
+    canAct(project) && form(questionOf(need), project),
   );
 }
 
-function buttons({ task, actions, request }, project) {
+function buttons({ task, seen, actions, request }, project) {
   if (actions.includes("answer") || request) return null; // the form below is the action
   if (actions.includes("approve")) return button("Review", { href: taskHref(project, task), kind: "small" });
   const offer = (name) =>
     button(BUTTONS[name], {
       key: name,
       kind: name === actions[0] ? "small" : "small quiet",
-      onclick: () => run(name, { project, task }),
+      onclick: () => run(name, { project, task, seen }),
     });
   return actions.filter((name) => name in BUTTONS).map(offer);
 }
 
-function form(need, project) {
-  const made = need.request
-    ? requestForm({ project, task: need.task, request: need.request })
-    : need.actions.includes("answer") && answerForm({ project, task: need.task });
-  return made && element("div", { key: "form", keep: true, class: "need-form" }, made);
+function form(question, project) {
+  return question && element("div", { key: "form", keep: true, class: "need-form" }, answerForm(project, question));
 }

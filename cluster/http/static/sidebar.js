@@ -71,12 +71,12 @@ function together(agents) {
   };
 }
 
-function agentItem({ name, names, status, since_ms: since, task, detail }, project) {
+function agentItem({ name, names, status, since_ms: since, task, detail, seen, can_resume: canResume }, project) {
   const tool = (action, label, iconName) =>
     button(label, {
       icon: iconName,
       kind: "quiet small icon-only",
-      onclick: () => run(action, { project, task: task.id }),
+      onclick: () => run(action, { project, task: task.id, seen }),
     });
   const tools = canAct(project) &&
     task &&
@@ -99,6 +99,13 @@ function agentItem({ name, names, status, since_ms: since, task, detail }, proje
     task && element("a", { class: "agent-task", href: taskHref(project, task.id), title: task.title }, task.title),
     names && element("p", { class: "agent-detail brief", title: names }, names),
     detail && element("p", { class: task ? "agent-detail brief" : "agent-detail", title: detail }, withCode(detail)),
+    canResume &&
+      canAct(project) &&
+      element(
+        "p",
+        { class: "agent-detail" },
+        button("Try again now", { icon: "play", kind: "small", onclick: () => run("resume", { project, seen }) }),
+      ),
   );
 }
 

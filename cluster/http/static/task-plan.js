@@ -4,7 +4,7 @@
 // validates them and lays them out.
 
 import { hintFields, hintsIn, listIn, titleAndText } from "./actions.js";
-import { Failed, post } from "./api.js";
+import { Failed, post, sleep } from "./api.js";
 import { briefSection, proposedCriteria } from "./brief.js";
 import { element } from "./dom.js";
 import { plural, withCode } from "./format.js";
@@ -16,17 +16,31 @@ import { card, taskLink } from "./task-parts.js";
 import { badge, button, dialog, empty, field, icon, notice, statusBadge, toast } from "./ui.js";
 
 const RETRY_MS = 2_000;
+const EDITED_ELSEWHERE = "The plan was edited in another tab, so nothing was done. Close this dialog to see it.";
 const NEW_TASK = { id: "", title: "", text: "", after: [], priority: 2, labels: [], files: [] };
 
 export class Plan {
   #page;
   #key;
-  #edited = null; // the server's view of the stored edits
+  #edited = null; // the server's `view` of the edits that were stored as `text`
+  #listening = new AbortController();
   #isLoading = false;
 
   constructor(page) {
     this.#page = page;
     this.#key = `swoosh-plan:${page.project}/${page.task}`;
+    const drawEditsOfOtherTab = (event) => event.key === this.#key && page.draw();
+    addEventListener("storage", drawEditsOfOtherTab, { signal: this.#listening.signal });
+  }
+
+  unmount() {
+    this.#listening.abort();
+  }
+
+  /** Throws `Failed` unless the edits are still the `earlier` ones, with which a dialog was opened. */
+  requireEdits(earlier) {
+    if (this.isAwaited && !this.#page.isStale && JSON.stringify(earlier) !== JSON.stringify(this.edits))
+      throw new Failed(409, { error: EDITED_ELSEWHERE });
   }
 
   /** Whether a proposal is on the screen, and waits for a verdict. */
@@ -49,15 +63,14 @@ export class Plan {
   get shown() {
     const { edits } = this;
     if (!edits) return this.#page.submission?.proposal ?? null;
-    if (JSON.stringify(edits) === JSON.stringify(this.#edited && tasksOf(this.#edited))) return this.#edited;
+    if (JSON.stringify(edits) === this.#edited?.text) return this.#edited.view;
     this.#load(edits); // after a reload, or an edit in another tab
     return null;
   }
 
   forgetEdits() {
     localStorage.removeItem(this.#key);
-    for (const key of Object.keys(localStorage))
-      if (key.startsWith(this.#draft("").key)) localStorage.removeItem(key);
+    for (const key of Object.keys(localStorage)) if (key.includes(this.#draft("").key)) localStorage.removeItem(key);
   }
 
   draw() {
@@ -198,6 +211,7 @@ export class Plan {
 
   #edit(old) {
     const tasks = tasksOf(this.shown);
+    const { edits } = this;
     const { reviewed } = this.#page.submission;
     const input = (name, value) => element("input", { type: "text", name, value, autocomplete: "off" });
     const body = [
@@ -212,6 +226,7 @@ export class Plan {
       ),
     ];
     const onSubmit = async (values) => {
+      this.requireEdits(edits);
       const after = Object.keys(values).flatMap((name) => (name.startsWith("after:") ? name.slice(6) : []));
       const id = values.id.trim() || old.id;
       if (id !== old.id && tasks.some((each) => each.id === id))
@@ -258,8 +273,9 @@ export class Plan {
   }
 
   async #store(tasks, reviewed) {
-    this.#edited = await post("local/proposal", { tasks });
-    localStorage.setItem(this.#key, JSON.stringify({ reviewed, tasks: tasksOf(this.#edited) }));
+    const view = await post("local/proposal", { tasks });
+    this.#edited = { view, text: JSON.stringify(tasksOf(view)) };
+    localStorage.setItem(this.#key, JSON.stringify({ reviewed, tasks: tasksOf(view) }));
     this.#page.draw();
   }
 
@@ -267,13 +283,14 @@ export class Plan {
     if (this.#isLoading) return;
     this.#isLoading = true;
     try {
-      await this.#store(tasks, this.#page.submission.reviewed);
+      this.#edited = { view: await post("local/proposal", { tasks }), text: JSON.stringify(tasks) };
     } catch (failure) {
       if (!(failure instanceof Failed)) throw failure;
-      setTimeout(() => this.#page.root.isConnected && this.#page.draw(), RETRY_MS);
+      await sleep(RETRY_MS);
     } finally {
       this.#isLoading = false;
     }
+    if (!this.#listening.signal.aborted) this.#page.draw();
   }
 }
 

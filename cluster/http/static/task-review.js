@@ -196,7 +196,7 @@ export class Review {
       element("p", { class: "muted" }, PUBLISHES, " It still needs your approval afterwards."),
       submission.holds.map((hold) => notice("warn", withCode(hold))),
     ];
-    const onSubmit = () => send("allow-push", { task, commit: submission.reviewed });
+    const onSubmit = () => send("allow-push", { task, commit: submission.reviewed, seen: submission.seen });
     closeOnTyping(dialog({ title: `Allow the push of ${task}?`, body, submit: "Allow the push", onSubmit }));
   }
 
@@ -217,6 +217,7 @@ export class Review {
       commands.map(output),
     ];
     const onSubmit = async () => {
+      plan.requireEdits(edits);
       await this.#judge("accept-plan", submission, { tasks: commands.length > 0 ? tasks : edits }, { stays: true });
       plan.forgetEdits();
     };
@@ -260,7 +261,7 @@ export class Review {
     const page = this.#page;
     const next = stays ? null : this.#neighbour(1);
     try {
-      await send(verdict, { task: page.task, commit: submission.reviewed, ...content });
+      await send(verdict, { task: page.task, commit: submission.reviewed, seen: submission.seen, ...content });
     } catch (failure) {
       throw page.isStale && !failure.isOutage ? new Failed(failure.status, { error: OUTDATED }) : failure;
     }

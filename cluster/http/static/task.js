@@ -18,7 +18,7 @@ import { checks, receipt, verdicts } from "./task-history.js";
 import { overview } from "./task-overview.js";
 import { Slots, card, cardBody, written } from "./task-parts.js";
 import { Plan } from "./task-plan.js";
-import { Question } from "./task-question.js";
+import { questionCards } from "./task-question.js";
 import { Review } from "./task-review.js";
 import { button, command, empty, icon, notice, statusBadge } from "./ui.js";
 
@@ -57,7 +57,6 @@ class TaskPage {
     Object.assign(this, { root, route, project: route.project, task: route.task });
     this.canAct = canAct(route.project);
     this.isLocal = isLocal();
-    this.question = new Question(this);
     this.plan = new Plan(this);
     this.review = new Review(this);
     this.removeShortcuts = shortcuts("Task", this.#shortcuts());
@@ -75,6 +74,7 @@ class TaskPage {
   unmount() {
     this.reading.stop();
     this.removeShortcuts();
+    this.plan.unmount();
     this.review.unmount();
     this.slots.unmount();
   }
@@ -124,7 +124,7 @@ class TaskPage {
 
   act(action) {
     if (!this.can(action)) return;
-    if (action !== "message") return run(action, { project: this.project, task: this.task });
+    if (action !== "message") return run(action, { project: this.project, task: this.task, seen: this.view.seen });
     history.pushState(null, "", this.href("attempts")); // at once, so that the next key goes into the field
     this.update({ ...this.route, tab: "attempts" });
     this.root.querySelector(".task-messages textarea").focus();
@@ -154,8 +154,9 @@ class TaskPage {
   }
 
   #takeSubmission() {
-    const { submission, note_body, goal } = this.view;
-    this.submission = submission && { ...submission, note_body, proposal: goal?.proposal, criteria: goal?.proposed_criteria };
+    const { submission, note_body, goal, seen } = this.view;
+    const plan = { proposal: goal?.proposal, criteria: goal?.proposed_criteria };
+    this.submission = submission && { ...submission, note_body, seen, ...plan };
   }
 
   #fail(failure) {
@@ -242,7 +243,7 @@ function alerts(page) {
   const { view, submission } = page;
   const isSubmitted = ["DONE", "ACCEPTED", "MERGED"].includes(view.card.state);
   return [
-    page.question.card(),
+    questionCards(page),
     isHeld(page) && pointedOut("Only a person can approve this.", submission.holds),
     isHeld(page) && submission.unpushed && pointedOut("Not pushed.", [submission.unpushed]),
     isSubmitted && submission && findings(submission.findings),

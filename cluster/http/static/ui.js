@@ -134,6 +134,7 @@ export function dialog({ title, body, submit = null, onSubmit = null, isDanger =
     } catch (failure) {
       if (!(failure instanceof Failed)) throw failure;
       render(error, withCode(failure.message));
+      error.scrollIntoView({ block: "nearest" }); // in a low window, it would lie behind the footer
     } finally {
       isSending = false;
       sender.ariaDisabled = null;
@@ -144,7 +145,8 @@ export function dialog({ title, body, submit = null, onSubmit = null, isDanger =
     event.preventDefault();
     form.requestSubmit();
   };
-  const sender = submit && button(submit, { type: "submit", kind: isDanger ? "danger" : "primary" });
+  const kind = isDanger ? "danger" : "primary";
+  const sender = submit && button(submit, { type: "submit", kind, onclick: ignoreSecondClick });
   const closer = button(submit ? "Cancel" : "Close", { onclick: () => shown.close() });
   const footer = element("footer", { class: "row" }, closer, sender);
   const form = element(

@@ -62,17 +62,32 @@ class ScriptedRun:
         if not Path("BRIEF.md").read_text().startswith(f"# {os.environ['SWOOSH_TASK_TITLE']}\n"):
             return [{"say": "GIVING UP: I am a script, and can plan only for the brief. Use --agent for a real one."}]
         is_repair = "An earlier plan was accepted" in Path(os.environ["SWOOSH_TASK_FILE"]).read_text()
-        chosen = (task for task in self._tasks.values() if task.get("forgotten", False) == is_repair)
+        chosen = [task for task in self._tasks.values() if task.get("forgotten", False) == is_repair]
+        summary = "Codes, addresses and expiry come first, then the service, and then its test."
+        if is_repair and "shorten(" in Path("README.md").read_text():  # so a person has found a criterion unmet
+            chosen = [self._build_task_for_objection()]
+            summary = "I am a script, and cannot follow your objection. One more task leaves a note about it."
+        elif is_repair:
+            summary = "The first plan forgot the README, so one more task adds an example."
         plan = {
             "criteria": [{name: each[name] for name in ("id", "text", "quote")} for each in self._criteria],
             "tasks": [{name: task[name] for name in _PLANNED_TASK_FIELDS if name in task} for task in chosen],
         }
-        first = "Codes, addresses and expiry come first, then the service, and then its test."
         return [
             {"read": "README.md" if is_repair else "links/store.py"},
             {"write": file, "content": json.dumps(plan, indent=2)},
-            {"say": "The first plan forgot the README, so one more task adds an example." if is_repair else first},
+            {"say": summary},
         ]
+
+    def _build_task_for_objection(self) -> dict[str, Any]:
+        earlier = len(list(Path("notes").glob("objection-*.md")))
+        return {
+            "id": f"objection-{earlier + 1}",
+            "title": "Look at a criterion that you have found unmet",
+            "role": "architect",
+            "acceptance": ["There is a note about it"],
+            "criteria": [each["id"] for each in self._criteria],
+        }
 
     def _verify_criteria(self, file: str) -> None:
         results = []

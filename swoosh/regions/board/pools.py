@@ -9,9 +9,18 @@ from msgspec.structs import replace
 from swoosh import limits
 from swoosh.catalog import Context, effect, inputs
 from swoosh.heartbeats import grant_long_lease
-from swoosh.inputs import Count, Inputs, Word, check_member
+from swoosh.inputs import Count, Inputs, Text, Word, check_member
 from swoosh.regions.board.fields import LEASE_MS_MAX, Labels
-from swoosh.state import AgentPool, AttemptRole
+from swoosh.state import AgentPool, AttemptRole, PoolPause
+
+
+class PoolPauseInput(Inputs, frozen=True):
+    """Says why the agents of a pool have paused, and for how long."""
+
+    reason: Text
+    """Why the agents have paused, as free text."""
+    until_ms: Annotated[int, Meta(ge=0, le=limits.HLC_MS_MAX)] = 0
+    """When they will try again, in milliseconds since 1970. 0 means that it is unknown."""
 
 
 @inputs
@@ -33,6 +42,8 @@ class Presence(Inputs, frozen=True):
     heartbeats: bool = False
     """True if you renew the lease with facts of the kind ``heartbeat``, which leave no record. The first is due within
     ``lease_ms``."""
+    pause: PoolPauseInput | None = None
+    """Why the agents are not available, for people to read. Null gives no reason."""
 
     def __post_init__(self) -> None:
         check_member("role", self.role, AttemptRole)
@@ -46,6 +57,8 @@ def record_presence(c: Context[Presence]) -> Mapping[str, Any]:
     """
     board, sent = c.regions.tasks, c.inputs
     own = AgentPool(sent.kind, sent.role, c.now_ms + sent.lease_ms, sent.size, sent.labels, sent.available)
+    if sent.pause:
+        own = replace(own, pause=PoolPause(sent.pause.reason, sent.pause.until_ms))
     if sent.heartbeats and sent.lease_ms:
         own = grant_long_lease(own)
     pools = {**(board.pools or {}), c.principal: own}

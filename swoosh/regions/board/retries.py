@@ -43,7 +43,8 @@ class TaskReopening(Inputs, frozen=True):
     """Says why a task is reopened."""
 
     task: str
-    """The id of a task that is neither ``OPEN`` nor ``CLAIMED``: a key of ``Tasks.Entries``."""
+    """The id of a task that is neither ``OPEN`` nor ``CLAIMED``, or whose ``Wait.Outcome`` is ``blocked``: a key of
+    ``Tasks.Entries``."""
     reason: Text
     """Why the task is reopened, as free text for the next attempt."""
     failed: bool = False
@@ -87,14 +88,15 @@ class TaskReopening(Inputs, frozen=True):
 
 @guard
 def task_reopenable(c: Context[HasTaskAndCommit]) -> Verdict:
-    """Reads the task; refuses if it is open or being worked on, or if the step names another commit than the accepted
-    one."""
+    """Reads the task; refuses if it is being worked on, if it is open and its agent has not given up, or if the step
+    names another commit than the accepted one."""
     sent, task = c.inputs, c.regions.tasks.entries.get(c.inputs.task)
     if task is None:
         return refuse_unknown_task(sent.task)
     if sent.commit and (task.state, task.commit) != ("ACCEPTED", sent.commit):
         return refused(f"task {sent.task} is {task.state}; it is not {sent.commit} that awaits its merge")
-    if task.state in ("OPEN", "CLAIMED"):
+    has_given_up = task.wait and task.wait.outcome == "blocked"
+    if task.state in ("OPEN", "CLAIMED") and not has_given_up:
         return refused(f"task {sent.task} is {task.state}, so there is nothing to open again")
     return passed(f"task {sent.task} was {task.state}")
 

@@ -31,6 +31,7 @@ from swoosh.state import Verdict as Review
 
 APPROVE, REJECT = "approve", "reject"
 QUOTE_CHARS_MAX = 1_000
+_FREE_REJECTIONS_SINCE_VERSION = 13
 
 
 class LineCommentInput(Inputs, frozen=True):
@@ -143,10 +144,10 @@ def plan_fits(c: Context[_AnyVerdict]) -> Verdict:
 def judge_task(c: Context[TaskVerdict]) -> Mapping[str, Any]:
     """Record the verdict, and remove the verdicts of revoked identities.
 
-    A rejection counts the attempt as failed, and reopens the task. An operator's approval accepts the task. Enough
-    approvals of agents also accept it, unless only a person may approve the submission. When a goal is accepted, the
-    tasks of its plan are added. If a council works on the board, approved work stays DONE until the council's phase
-    REVERB.
+    A rejection reopens the task, and counts the attempt as failed unless an operator signs. An operator's approval
+    accepts the task. Enough approvals of agents also accept it, unless only a person may approve the submission. When a
+    goal is accepted, the tasks of its plan are added. If a council works on the board, approved work stays DONE until
+    the council's phase REVERB.
     """
     task, sent, rules = get_proposal_task(c), c.inputs, c.regions.tasks.rules
     is_operator, is_rejection = signed_by_operator(c), sent.verdict == REJECT
@@ -164,14 +165,12 @@ def judge_task(c: Context[TaskVerdict]) -> Mapping[str, Any]:
 
     if is_rejection:
         judged = replace(judged, rejected_results=append_rejected_result(c, task))
-        judged = retries.reopen_for_next_attempt(judged, sent.reason, c.now_ms)
-        judged = replace(
-            judged,
-            attempts=attempts.revise_submitting_attempt_outcome(task, "failed", sent.reason),
-            reason_report=c.report,
-        )
-        if not (task.goal and is_operator):  # asking for another plan is an ordinary part of planning
-            judged = count_failed_attempt(judged, rules)
+        judged = replace(retries.reopen_for_next_attempt(judged, sent.reason, c.now_ms), reason_report=c.report)
+        # The retry limit exists to fetch a person. If an operator signs, one is already deciding.
+        if not is_operator or c.chart_version < _FREE_REJECTIONS_SINCE_VERSION:
+            judged = replace(judged, attempts=attempts.revise_submitting_attempt_outcome(task, "failed", sent.reason))
+            if not (task.goal and is_operator):
+                judged = count_failed_attempt(judged, rules)
         return {"tasks": store_proposal_task(c, usage.mark_stuck_if_budget_spent(judged, rules, c.now_ms))}
 
     is_approved = is_operator or (len(verdicts) >= rules.approvals and not task.holds)

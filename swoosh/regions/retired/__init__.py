@@ -17,6 +17,7 @@ from swoosh.regions.retired import (  # noqa: F401
     board_until_8,
     board_until_9,
     board_until_10,
+    board_until_12,
     control_until_2,
     council_until_6,
     cycles_until_7,

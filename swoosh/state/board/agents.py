@@ -5,6 +5,16 @@ from msgspec import UNSET, UnsetType
 from swoosh.state.base import StateValue
 
 
+class PoolPause(StateValue, frozen=True):
+    """Says why the agents of a pool have paused by themselves, and for how long."""
+
+    reason: str
+    """The reason as text, such as the error of the agents' command."""
+    until_ms: int = 0
+    """When the agents try again, in ms since 1970, unless AGENTS_RESUMED ends the pause. 0 if they wait for their
+    machine or their budget instead."""
+
+
 class AgentPool(StateValue, frozen=True):
     """Describes a pool of agents of one kind and role, as it has announced itself with AGENTS_PRESENT."""
 
@@ -23,6 +33,8 @@ class AgentPool(StateValue, frozen=True):
     first_heartbeat_due_ms: int | UnsetType = UNSET
     """If heartbeats renew the lease, when the first was due, in ms since 1970. LEASES_EXPIRED ends the lease before
     ``UntilMs`` if they stop. Otherwise missing, as before statechart 11."""
+    pause: PoolPause | UnsetType = UNSET
+    """Why the pool is not available, if it has said so. Since statechart 13."""
 
 
 class AgentPause(StateValue, frozen=True):

@@ -115,7 +115,7 @@ class Attempt(StateValue, frozen=True):
     outcome: str
     """``submitted``, ``failed``, ``blocked``, ``question``, ``unavailable``, ``interrupted`` or ``conflict``.
     ``submitted`` later becomes ``failed`` or ``conflict`` if the work is rejected or cannot be merged. It
-    stays after a person's review at the forge."""
+    stays after an operator's rejection, and after a person's review at the forge."""
     started_ms: int
     """When the attempt began, in ms since 1970."""
     ended_ms: int

@@ -457,3 +457,20 @@ async def test_a_task_beyond_the_limit_is_refused_with_what_to_do_instead(team: 
     await team.board.limit_follow_ups(0)
     with pytest.raises(StepNotAccepted, match=r"^the limit on tasks from agents is 0, .* name further work"):
         await (await team.tools("alice")).add_task("more", "Do more")
+
+
+async def test_a_review_applies_only_to_the_submission_that_was_shown(team: Team) -> None:
+    alice = await team.tools("alice")
+    bob = await team.tools("bob")
+    result = "https://docs.example/parser"
+    await alice.add_task("parser", "Write the parser")
+    await alice.claim()
+    await alice.done("Written.", evidence=result)
+    await bob.tasks("parser")
+    await bob.review("parser", result, False, "Too short.")
+    await alice.claim()
+    await alice.done("Longer now.", evidence=result)
+    with pytest.raises(StepNotAccepted, match="attempt 2 has submitted"):
+        await bob.review("parser", result, True)
+    await bob.tasks("parser")
+    assert "parser is ACCEPTED now" in await bob.review("parser", result, True)

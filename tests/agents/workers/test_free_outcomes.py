@@ -111,6 +111,12 @@ async def test_reviews_without_a_verdict_reach_a_person(project, endings):
     assert await project.reaches_a_person(project.review, endings, REVIEWS_WITHOUT_VERDICT_MAX)
 
 
+async def test_a_command_that_keeps_failing_at_once_reaches_a_person_after_three_attempts(project):
+    assert await project.reaches_a_person(project.work, "unavailable/unknown", 3)
+    [need] = await project.needs()
+    assert "keeps failing at once, with parser" in need.sentence and need.actions == ("resume",)
+
+
 @pytest.mark.parametrize("cause", HOLDS)
 async def test_after_a_pause_or_a_spent_budget_no_further_attempt_begins(project, cause):
     attempt = await project.claim()

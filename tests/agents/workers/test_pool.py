@@ -1,6 +1,7 @@
 """Agents wait for a cluster that is away, do not race for a task, and wake only if there is work."""
 
 import asyncio
+import re
 from functools import partial
 from itertools import count
 
@@ -10,11 +11,16 @@ from cluster.agents.interfaces import AgentIdentity
 from cluster.agents.policy.attempts.availability import ERRORS_BEFORE_BLAMING_TASK
 from cluster.agents.policy.runs import AgentUnavailability
 from cluster.agents.policy.status.budget_coverage import explain_ineffective_project_budget
+from cluster.agents.policy.views.agents import build_agent_rows
+from cluster.agents.policy.views.source import BoardViewInputs
+from cluster.agents.policy.views.task import build_task_view
 from cluster.agents.workers.idle import IDLE_POLL_SECONDS, IdleAgentQueue
 from cluster.agents.workers.memory import MemoryTracker
 from cluster.agents.workers.pool import AgentTurnOutcome, SharedPoolState
+from cluster.agents.workers.presence import keep_agents_announced
 from cluster.agents.workers.sleep import MachineSleepDetector
 from cluster.agents.workers.status import AgentActivity
+from cluster.common.slices import run_without_pauses
 from cluster.runtime.clock import ManualClock
 from cluster.runtime.randomness import SystemEntropy
 from cluster.runtime.together import cancel_and_wait
@@ -266,3 +272,37 @@ async def test_an_agent_takes_no_task_while_a_budget_cannot_limit_it():
     agent.pool.explain_ineffective_budget = partial(explain_ineffective_project_budget, "codex")
     assert not await agent.run()
     assert agent.got is None and "cannot limit codex" in said[0]
+
+
+async def test_a_task_that_crashes_the_command_holds_up_no_other():
+    world = new_world(1)
+    said = []
+    (agent,) = takers(1, said, once=False, world=world)
+    for _ in range(5):
+        agent.record_run_and_decide_ending(
+            "t0", agent.connection.now_ms, AgentUnavailability(AttemptCause.UNKNOWN, "x")
+        )
+    async with running([agent]):
+        await until(lambda: idle(agent.pool))
+        assert agent.got is None and said[0].endswith("only for t0: x")
+        add(world, "healthy")
+        agent.pool.shared.handle_transition("TASKS_ADDED")
+        await until(lambda: agent.got == "healthy")
+
+
+async def test_a_pause_shows_its_reason_and_its_end_everywhere_and_a_person_can_end_it():
+    world = new_world(1)
+    (agent,) = takers(1, [], once=False, world=world)
+    agent.connection.board.client = sdk(world, "alice", SystemEntropy())
+    now_ms = agent.connection.now_ms
+    agent.record_run_and_decide_ending(
+        "t0", now_ms, AgentUnavailability(AttemptCause.LIMIT, "no credit", now_ms + 10**7)
+    )
+    async with running([agent]), keep_agents_announced([agent]):
+        await until(lambda: idle(agent.pool) and world.regions.tasks.pools)
+        elsewhere = BoardViewInputs(PROJECT, await agent.connection.board.snapshot(), world.solo.now_ms)
+        [row], _ = build_agent_rows(elsewhere, 10)
+        assert re.fullmatch(r"Until 20.* UTC: no credit", row.detail) and row.can_resume
+        assert "no credit" in run_without_pauses(build_task_view(elsewhere, "t0")).cause
+        agent.pool.shared.handle_transition("AGENTS_RESUMED")
+        await until(lambda: agent.got and not any(pool.pause for pool in world.regions.tasks.pools.values()))

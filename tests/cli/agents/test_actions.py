@@ -3,6 +3,7 @@
 tests/agents/pull_requests/test_actions.py sends the same actions through a pull request.
 """
 
+import json
 import subprocess
 from typing import NamedTuple
 from unittest.mock import AsyncMock
@@ -287,7 +288,83 @@ async def test_review_does_not_retry_a_task_that_was_done_while_it_waited_for_a_
 
     monkeypatch.setattr("cluster.cli.agents.review.prompt_for_choice", choose)
     told = await project.review("a hint")
-    assert project.task.state == "DONE" and "meanwhile" in told and f"Needs you:\n  {TASK}" in told
+    assert project.task.state == "DONE" and "has changed since you saw it" in told and f"Needs you:\n  {TASK}" in told
+
+
+async def test_review_does_not_give_an_answer_to_the_next_question(project, monkeypatch):
+    project.add(TASK)
+    project.takes(agent("TASK_RETURNED", outcome="question", reason="May I add a README?"))
+    choices = [PromptChoice.SKIP, PromptChoice.ANSWER]
+
+    def choose(subject, *_):
+        if choices[-1] is PromptChoice.ANSWER:
+            project.takes((("operator", "TASK_ANSWERED", {"task": TASK, "answer": "No"}),))
+            project.takes(agent("TASK_RETURNED", outcome="question", reason="May I delete it?"))
+        return choices.pop()
+
+    monkeypatch.setattr("cluster.cli.agents.review.prompt_for_choice", choose)
+    assert 'its agent now asks "May I delete it?"' in await project.review("Yes")
+    assert (project.task.state, len(project.task.answers), choices) == ("STUCK", 1, [])
+
+
+async def test_an_edit_in_the_editor_does_not_undo_another(project, monkeypatch):
+    project.add(TASK)
+
+    def edit(text, **_):
+        project.takes((("operator", "TASK_EDITED", {"task": TASK, "title": TASK, "text": "Theirs"}),))
+        return f"{text}Mine"
+
+    monkeypatch.setattr("click.edit", edit)
+    done = await typed("task", "edit", TASK)
+    assert done.exit_code == 1 and '"Theirs"' in done.stderr and "Mine" in done.stderr
+    assert project.task.text == "Theirs"
+
+
+async def test_a_script_can_name_what_it_has_seen(project):
+    project.add(TASK)
+    seen = json.loads((await typed("task", "show", TASK, "-o", "json")).stdout)["Seen"]
+    await project.command("task", "stop", TASK, "--seen", seen)
+    done = await typed("task", "drop", TASK, "--seen", seen)
+    assert done.exit_code == 1 and "it is now stuck" in done.stderr
+
+
+@pytest.mark.slow
+async def test_dependencies_are_edited_by_id_or_by_title(project):
+    for title in ("Add C++ support", "Add C# support", "Docs"):
+        await project.command("task", "add", title)
+    cpp, sharp, _ = sorted(project.state.entries, key=lambda name: project.state.entries[name].number)
+    await project.command("task", "edit", "docs", "--after", "add c# support", "--after", cpp)
+    assert project.state.entries["docs"].after == (sharp, cpp)
+    for other, refusal in (("Add C* + support", "no task has"), ("docs", "wait for each other"), ("x", "not on the")):
+        assert refusal in (await typed("task", "edit", cpp, "--after", other)).stderr
+    await project.command("task", "edit", "docs", "--after", "")
+    assert project.state.entries["docs"].after == ()
+
+
+@pytest.mark.slow
+async def test_only_the_title_of_a_dropped_task_can_be_used_again(project):
+    for _ in range(3):
+        name = (await project.command("task", "add", "Docs")).split()[1].rstrip(".")
+        assert "with this title and description" in (await typed("task", "add", "Docs")).stderr
+        await project.command("task", "drop", name)
+    assert len(project.state.entries) == 3
+    assert "the title may have 4,096 characters" in (await typed("task", "add", "x " * 3_000)).stderr
+
+
+@pytest.mark.slow
+async def test_a_persons_requests_for_changes_are_no_failed_attempts(project):
+    project.add(TASK)
+    for _ in range(3):
+        project.takes(agent("TASK_DONE", evidence=WORK))
+        await project.command("task", "reject", TASK, "Shorter")
+    assert (project.task.state, project.task.failures) == ("OPEN", 0)
+
+
+async def test_a_task_whose_agent_has_given_up_needs_a_person_who_can_retry_it(project):
+    project.add(TASK)
+    project.takes(agent("TASK_RETURNED", outcome="blocked", reason="the API key is missing", until_merges=1))
+    await project.review("r", "The key is in the vault")
+    assert (project.task.reasons[-1], bool(project.task.wait)) == ("The key is in the vault", False)
 
 
 # --- the tasks after a dropped one ------------------------------------------------------------------------------------

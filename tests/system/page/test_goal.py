@@ -123,3 +123,21 @@ async def test_an_acceptance_command_is_shown_before_it_is_accepted(up, page):
     await page.get_by_label("Acceptance command").fill("make pages")
     await submit(page)
     assert (await up.task("links")).acceptance == "make pages"
+
+
+async def test_a_second_tab_accepts_only_the_plan_that_it_shows(up, page, context):
+    async with up.board() as board:
+        accepted(await board.add([{"id": "two-tabs", "title": "Two tabs", "goal": True}]))
+    await up.claim("two-tabs")
+    async with up.board("ada") as board:
+        plan = [ProposedTask(name, name) for name in ("one", "two", "three")]
+        accepted(await board.done("two-tabs", evidence="plan:1", proposal=plan))
+    other = await context.new_page()
+    for tab in (other, page):
+        await visit(tab, up, "/tasks/two-tabs")
+    await page.get_by_role("button", name="Accept", exact=False).click()
+    await other.get_by_role("button", name="Remove two").click()
+    await expect(page.locator(".plan-item h3")).to_have_text(["one", "three"])
+    await page.get_by_role("button", name="Accept the plan").click()
+    await expect(page.get_by_role("dialog")).to_contain_text("edited in another tab")
+    assert (await up.task("two-tabs")).state == "DONE"

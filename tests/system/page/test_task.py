@@ -193,6 +193,70 @@ async def test_typed_text_survives_a_reload_a_lost_answer_and_a_refusal(up, page
     await expect(field).to_have_value("Too late")
 
 
+async def end_with_question(up, name, question):
+    await up.claim(name)
+    async with up.board("ada") as ada:
+        accepted(await ada.end_attempt(name, Ending("question", question), Report((await up.task(name)).claims)))
+
+
+@pytest.mark.parametrize("route", ["", "/tasks/asking"])
+async def test_an_answer_stays_with_its_question(up, page, watch, route):
+    watch.expect("409")
+    await end_with_question(up, "asking", "May I add a README section?")
+    await visit(page, up, route)
+    fields = page.get_by_label("Your answer about asking")
+    await fields.fill("Yes, ")
+    async with up.board() as board:
+        accepted(await board.answer("asking", "No"))
+        await end_with_question(up, "asking", "May I delete the old table?")
+        await expect(fields).to_have_count(2)
+        await page.keyboard.type("go ahead\n")
+        await expect(page.get_by_role("alert").filter(has_text='now asks "May I delete the old')).to_be_visible()
+        await page.reload()
+        await expect(fields.first).to_have_value("Yes, go ahead")
+        await expect(fields.last).to_have_value("")
+        await page.get_by_role("button", name="Discard it").click()
+        await expect(fields).to_have_count(1)
+        assert (await up.task("asking")).state == "STUCK"
+        accepted(await board.answer("asking", "No"))
+
+
+async def test_dialogs_apply_only_to_what_they_have_shown(up, page, watch):
+    watch.expect("409")
+    await page.set_viewport_size({"width": 1366, "height": 650})
+    await up.add("first", "The first, of two")
+    await up.add("shared", text="Old")
+    await visit(page, up, "/tasks/shared")
+    dialog = page.get_by_role("dialog")
+    await page.get_by_role("button", name="Edit", exact=True).click()
+    await page.get_by_label("Description").fill("Mine")
+    await page.get_by_label("Depends on").fill("Shared")
+    async with up.board() as board:
+        accepted(await board.edit("shared", "Shared", "Theirs"))
+        await page.keyboard.press("Control+Enter")
+        await expect(page.locator(".form-changes pre")).to_have_text(["Shared", "Theirs"])
+        await expect(dialog).to_have_count(1)
+        await expect(page.get_by_label("Description")).to_have_value("Mine")
+        await page.keyboard.press("Control+Enter")
+        refusal = dialog.locator(".error")
+        await expect(refusal).to_contain_text("wait for each other")
+        box = await refusal.bounding_box()
+        assert 0 < box["y"] < box["y"] + box["height"] <= (await dialog.locator("footer").bounding_box())["y"] + 4
+        await page.get_by_label("Depends on").fill("of two")
+        await dialog.get_by_role("button", name="The first, of two").click()
+        await submit_dialog(page, "Save")
+        task = await up.task("shared")
+        assert (task.title, task.text, task.after) == ("Shared", "Mine", ("first",))
+
+        accepted(await board.stop("shared", "wait"))
+        await page.get_by_role("button", name="Retry", exact=True).click()
+        await dialog.get_by_role("textbox").fill("A hint")
+        accepted(await board.drop("shared", "not needed"))
+    await page.keyboard.press("Control+Enter")
+    await expect(refusal).to_contain_text("it is now dropped")
+    await expect(dialog.get_by_role("textbox")).to_have_value("A hint")
+
+
 async def test_the_agents_are_paused_and_resumed(up, page):
     await up.add("idle")
     await visit(page, up, "/tasks/idle")

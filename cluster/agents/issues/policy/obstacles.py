@@ -36,6 +36,8 @@ _RUNNER_NEED = "runner"
 _INSTALL_COMMAND_PATTERN = re.compile(rf"(`npm install -g @){ZERO_WIDTH_SPACE}([\w-]+/[\w-]+`)")
 """Matches a package name that was disabled like a mention. In code it notifies nobody, and people will copy it."""
 _SHOWN_ELSEWHERE = (needs.PLAN_REVIEW_NEED.code, needs.QUESTION_NEED.code, needs.AGENT_REQUEST_NEED.code)
+_ENDING_WITHOUT_DECISION = ("login", "outage", "agent")
+"""The action of these needs only makes the agents try again sooner."""
 _NEVER_TRANSIENT = (needs.PERMISSION_NEED.code, needs.STUCK_TASK_NEED.code, needs.WITHHELD_PUSH_NEED.code)
 
 
@@ -89,7 +91,7 @@ def format_obstacle(facts: IssueFacts, need: NeedForPerson) -> Iterator[str]:
     if task and can_retry_from_issue(task):
         command = f"/swoosh retry {need.task}" if facts.is_brief else "/swoosh retry"
         yield f"Comment `{command}`, with advice if you have any."
-    elif need.actions:
+    elif need.actions and need.kind not in _ENDING_WITHOUT_DECISION:
         yield f"Decide this {facts.project.page_advice}."
     elif need.command:
         yield format_safe_code_block(need.command)

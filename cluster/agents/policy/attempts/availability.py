@@ -5,7 +5,8 @@ It decides when the agents pause for a cooldown, and when an error is the task's
 A known cause, such as a usage limit, pauses all agents with that command. The pause lasts until the limit's reset time
 if the agent reported that time, and otherwise doubles each time. An error without a known cause may come from the
 command or from the task. At first such an error does not count as a failed attempt, and other tasks go ahead. If the
-command works with other tasks and then fails again with the same task, the task is at fault.
+command has worked, and then fails again with the same task and with no other, the task is at fault. If that remains
+unclear, the cooldown holds back only the one or two tasks with such errors.
 
 A command that fails with one task after the other is probably broken. If the command has never succeeded, its agents
 stop. Otherwise they pause after each further failure, so that they cannot use up the retries of a whole board in one
@@ -16,7 +17,7 @@ This state is kept only in memory, so after a restart it takes one more run to d
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cluster.agents.policy.attempts import outcomes
 from cluster.agents.policy.runs import AgentUnavailability
@@ -57,13 +58,14 @@ UNEXPLAINED_CAUSES = (AttemptCause.UNKNOWN, AttemptCause.MACHINE)
 class AgentCooldown:
     """Describes a pause from ``since_ms`` to ``until_ms`` in which agents start nothing.
 
-    ``number`` counts the consecutive cooldowns.
+    ``number`` counts the consecutive cooldowns. If ``only_tasks`` is not empty, the agents may start other tasks.
     """
 
     why: AgentUnavailability
     since_ms: int
     until_ms: int
     number: int
+    only_tasks: frozenset[str] = frozenset()
 
     @property
     def is_waiting_futile(self) -> bool:
@@ -97,6 +99,8 @@ class AgentCommandAvailability:
         self._first_error_ms: dict[str, int] = {}
         self._errors: Counter[str] = Counter()
         """For each task, its unexplained errors in a row."""
+        self._suspects: dict[str, int] = {}
+        """The tasks with which the command has failed at once since it last worked, and when it last did so."""
         self._unavailable: Counter[str] = Counter()
         """For each task, its runs in a row that did not get going, whatever the cause."""
         self._failed: set[str] = set()
@@ -159,8 +163,11 @@ class AgentCommandAvailability:
             self._failures.append(task)
         else:
             self._failed.discard(task)
-        if not blamed:
+        if blamed:
+            self._suspects[task] = began_ms
+        else:
             del self._errors[task]
+            self._suspects = {other: at_ms for other, at_ms in self._suspects.items() if at_ms > began_ms}
         if self.cooldown is not None and began_ms >= self.cooldown.since_ms:
             self.cooldown = None
 
@@ -170,6 +177,8 @@ class AgentCommandAvailability:
             return False
         if self._errors[task] >= ERRORS_BEFORE_BLAMING_TASK:
             return self._has_worked
+        if why.cause is AttemptCause.UNKNOWN and self._has_worked and self._suspects.keys() == {task}:
+            return True
         others = [began_ms for other, began_ms in self._worked.items() if other != task]
         # A run that began before the first error does not show that the command still works.
         return any(began_ms is not None and began_ms >= self._first_error_ms[task] for began_ms in others[-1:])
@@ -180,7 +189,12 @@ class AgentCommandAvailability:
         if not self._errors[task]:
             self._first_error_ms[task] = now_ms
         self._errors[task] += why.cause in UNEXPLAINED_CAUSES
+        if why.cause is AttemptCause.UNKNOWN:
+            self._suspects[task] = now_ms
         self.start_cooldown(why, began_ms, now_ms)
+        if self.cooldown and self.cooldown.why.cause is AttemptCause.UNKNOWN:
+            is_command_suspect = len(self._suspects) >= FAILED_TASKS_BEFORE_BLAMING_COMMAND
+            self.cooldown = replace(self.cooldown, only_tasks=frozenset(() if is_command_suspect else self._suspects))
 
     def start_cooldown(self, why: AgentUnavailability, began_ms: int, now_ms: int) -> None:
         """Start or extend a cooldown because the agent was unavailable in a run that began at ``began_ms``.
@@ -198,8 +212,13 @@ class AgentCommandAvailability:
                 else 0
             )
             until = max(why.until_ms + LIMIT_RESET_MARGIN_MS, now_ms + least)
-        if last is None or number > last.number or until > last.until_ms:
+        holds_more = last is not None and last.only_tasks and why.cause is not AttemptCause.UNKNOWN
+        if last is None or number > last.number or until > last.until_ms or holds_more:
             self.cooldown = AgentCooldown(why, now_ms, until, number)
+
+    def end_cooldown(self) -> None:
+        """End the cooldown because a person wants the agents to try again."""
+        self.cooldown = None
 
     def order_problem_tasks_last(self, tasks: Iterable[str]) -> Iterator[str]:
         """Yield ``tasks`` in order, but put those last on which the agent's command had errors.

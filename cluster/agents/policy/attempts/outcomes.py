@@ -185,7 +185,7 @@ def _describe_run_error(run: FinishedAgentRun) -> str:
         return f"it {run.exit}; {_describe_last_output(run)}"
     return (
         text.sanitize_text_beginning(run.error or "")
-        or text.sanitize_last_lines(run.reply)
+        or text.summarize_failed_output(run.reply)
         or f"it {run.exit} and {_describe_missing_output(run)}"
     )
 

@@ -4,7 +4,7 @@
 2. With ``until_done``, it finishes if only a person can help, or if the budget of the day or the run is spent.
 3. It waits while the board or the budget of the run lets nothing begin.
 4. It is idle if there is no task for it.
-5. It waits while its machine is short of disk space, and during a cooldown of its command.
+5. It waits while its machine is short of disk space, and during a cooldown of its command that holds back its tasks.
 6. It queues while the running attempts leave no memory for another one.
 7. It takes a task.
 
@@ -162,7 +162,7 @@ def decide_agent_action(
     if not blocker and not now.candidates:
         return StayIdle()
     if (wait := _find_reason_to_wait(now, blocker)) is None:
-        return WaitForMemory(now.no_room) if now.no_room else TakeTask(now.candidates)
+        return WaitForMemory(now.no_room) if now.no_room else TakeTask(_list_tasks_without_cooldown(now))
     is_hopeless = now.until_done and wait.cooldown is not None and wait.cooldown.is_waiting_futile
     return QuitEarly(wait.cause, wait.reason) if (now.once and not board.hold) or is_hopeless else wait
 
@@ -189,9 +189,16 @@ def _find_reason_to_wait(now: AgentDecisionInputs, blocker: supervision.RunBlock
         )
     if now.shortage:
         return WaitAndRetry(AttemptCause.MACHINE, now.shortage, SHORTAGE_RECHECK_SECONDS)
-    if (cooldown := now.availability.cooldown) and cooldown.until_ms > now.now_ms:
+    if (cooldown := now.availability.cooldown) and not _list_tasks_without_cooldown(now):
         return WaitAndRetry(cooldown.why.cause, cooldown.why.message, (cooldown.until_ms - now.now_ms) / 1000, cooldown)
     return None
+
+
+def _list_tasks_without_cooldown(now: AgentDecisionInputs) -> Sequence[str]:
+    cooldown = now.availability.cooldown
+    if cooldown is None or cooldown.until_ms <= now.now_ms:
+        return now.candidates
+    return [task for task in now.candidates if task not in cooldown.only_tasks] if cooldown.only_tasks else []
 
 
 # --- competing with other processes -----------------------------------------------------------------------------------
@@ -247,7 +254,7 @@ def decide_pool_presence(
     council member is an exception, and counts as back after each cooldown. Only a task can show that its command works,
     and no plan is locked for a member that is gone.
     """
-    is_cooling = cooldown is not None and cooldown.until_ms > now_ms
+    is_cooling = cooldown is not None and cooldown.until_ms > now_ms and not cooldown.only_tasks
     if not running or (cooldown and cooldown.is_waiting_futile and (is_cooling or not is_member)):
         return PoolPresenceStatus.GONE
     return PoolPresenceStatus.PAUSED if shortage or is_cooling else PoolPresenceStatus.AVAILABLE

@@ -358,6 +358,13 @@ def _is_being_redone_after_conflict(name: str, board: BoardSnapshot) -> bool:
 # --- blocked tasks ----------------------------------------------------------------------------------------------------
 
 
+def is_waiting_for_any_merge(name: str, board: BoardSnapshot) -> bool:
+    """Return whether the task's agent has given up without naming what it needs, and the task now waits for merges."""
+    task = board.tasks[name]
+    is_ready = task.state == TaskState.OPEN and not task.waits_for(board.tasks)
+    return is_ready and _get_unblock_merge_count(task) > count_finished_tasks(board)
+
+
 def can_other_tasks_unblock_task(board: BoardSnapshot, name: str, began_at: int) -> bool:
     """Return whether other tasks may still provide what the task ``name`` lacked when its agent gave up.
 

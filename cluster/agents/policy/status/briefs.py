@@ -13,6 +13,7 @@ from cluster.common.text import format_as_quotation, format_count_with_noun, to_
 from swoosh import briefs
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import BoardTask, CriterionResult, CriterionVerdict, TaskState, VerdictBasis
+from swoosh.subjects import mark_task
 
 _COMMIT_DIGITS = 7
 _REPORTED_PASSAGES_MAX = 20
@@ -81,6 +82,7 @@ class BriefStatus(msgspec.Struct, frozen=True, kw_only=True):
     ``headline`` is the answer, such as "9 of 11 criteria met at 3f2a1c9", and ``notes`` are sentences that qualify it.
     ``commit`` is the one that was verified last. ``unquoted`` are the passages that no criterion quotes.
     ``verifier_notes`` is what the verifier has told the user, and ``denied`` what it was not allowed to do.
+    ``seen`` is the goal's mark.
     """
 
     task: str
@@ -95,6 +97,7 @@ class BriefStatus(msgspec.Struct, frozen=True, kw_only=True):
     unquoted: tuple[str, ...] = ()
     verifier_notes: tuple[str, ...] = ()
     denied: tuple[str, ...] = ()
+    seen: str = ""
 
     @property
     def summary(self) -> str:
@@ -175,6 +178,7 @@ def derive_brief_status(name: str, board: BoardSnapshot) -> BriefStatus:
         unquoted=list_unquoted_passages(goal, (*brief.criteria, *missed)),
         verifier_notes=_list_verifier_notes(goal, board),
         denied=(verification and verification.denied) or (),
+        seen=mark_task(goal),
     )
 
 

@@ -331,7 +331,7 @@ def suggest_next_command(name: str, task: BoardTask, status: TaskStatus) -> str 
             return f"swoosh task answer {name} 'your answer'"
         case StuckUntilRetry(WaitCause.BUDGET):
             return f"swoosh task retry {name} gives it a new budget, or raise all with swoosh budget --task AMOUNT"
-        case StuckUntilRetry() | RetryLimitReached():
+        case StuckUntilRetry() | RetryLimitReached() | BlockedAfterGivingUp(after=[]):
             return f"swoosh task retry {name}, or swoosh task drop {name}"
         case PlanProposed():
             return format_plan_review_command(name)

@@ -19,7 +19,8 @@ from cluster.agents.policy.views.source import AgentActivity, BoardViewInputs, L
 from cluster.agents.policy.views.wording import to_sentence_case
 from cluster.common.text import format_count_with_noun, to_short_line
 from swoosh.board_council import BoardCouncil
-from swoosh.state import AttemptRole, BoardTask, TaskState, UsageTotal
+from swoosh.state import AttemptRole, BoardTask, PoolPause, TaskState, UsageTotal
+from swoosh.subjects import mark_rules, mark_task
 
 _BADGE_BY_ACTIVITY = {
     AgentActivity.WORKING: Badge("Working", ColourTone.ACTIVE),
@@ -40,6 +41,8 @@ class AgentListRow(msgspec.Struct, frozen=True, kw_only=True):
         detail: It says what the agent does, or why it does nothing.
         used: It is the usage that its running attempt has reported so far.
         local: It is true if the agent runs in the process that serves this view.
+        seen: It is the mark of the task that it has claimed, or else of the board's rules if it ``can_resume``.
+        can_resume: It has paused after an error, and a person may let it try again now.
     """
 
     name: str
@@ -50,6 +53,8 @@ class AgentListRow(msgspec.Struct, frozen=True, kw_only=True):
     detail: str | None
     used: UsageSummary | None
     local: bool
+    seen: str | None = None
+    can_resume: bool = False
 
 
 def build_agent_rows(source: BoardViewInputs, limit: int) -> tuple[list[AgentListRow], int]:
@@ -117,6 +122,7 @@ def _build_row_for_agent_with_claim(
         detail=to_short_line(detail) or None,
         used=summarize_usage(UsageTotal(task.so_far)) if task.so_far else None,
         local=local is not None,
+        seen=mark_task(task),
     )
 
 
@@ -137,6 +143,10 @@ def _build_remote_pool_rows(claimants: Iterable[str], source: BoardViewInputs) -
                 continue
             activity = AgentActivity.IDLE if pool.available else AgentActivity.PAUSED
             labels = f", with {format_label_phrase(pool.labels)}" if pool.labels else ""
+            detail = f"{format_count_with_noun(pool.size - at_work, word)} of the kind {pool.kind}{labels}"
+            if pool.pause:
+                detail = to_sentence_case(_describe_pool_pause(pool.pause))
+            can_resume = bool(pool.pause and pool.pause.until_ms) and not source.board.rules.paused
             yield AgentListRow(
                 name=to_short_line(name if pool.size == 1 or source.board.council else stem),
                 activity=activity,
@@ -145,12 +155,24 @@ def _build_remote_pool_rows(claimants: Iterable[str], source: BoardViewInputs) -
                 else _BADGE_BY_ACTIVITY[activity],
                 since_ms=None,
                 task=None,
-                detail=to_short_line(
-                    f"{format_count_with_noun(pool.size - at_work, word)} of the kind {pool.kind}{labels}"
-                ),
+                detail=to_short_line(detail),
                 used=None,
                 local=False,
+                seen=mark_rules(source.board.rules) if can_resume else None,
+                can_resume=can_resume,
             )
+
+
+def _describe_pool_pause(pause: PoolPause) -> str:
+    return f"{task_wording.format_until_time(pause.until_ms)}: {pause.reason}" if pause.until_ms else pause.reason
+
+
+def explain_paused_workers(source: BoardViewInputs) -> str | None:
+    """Say why and until when the workers have paused by themselves. Return None unless all of them have."""
+    pauses = [agent.detail if agent.is_in_cooldown else None for agent in source.agents if not agent.reviews]
+    pools = source.find_pools_of_other_processes(AttemptRole.WORK).values()
+    pauses += [_describe_pool_pause(pool.pause) if pool.pause else None for pool in pools]
+    return f"the workers have paused ({to_short_line(pauses[0] or '')})" if pauses and all(pauses) else None
 
 
 def _strip_agent_number(name: str) -> str:
@@ -174,4 +196,6 @@ def _build_row_for_agent_without_claim(agent: LocalAgent, source: BoardViewInput
         detail=to_sentence_case(to_short_line(detail)) or None,
         used=None,
         local=True,
+        seen=mark_rules(source.board.rules) if agent.is_in_cooldown else None,
+        can_resume=agent.is_in_cooldown,
     )

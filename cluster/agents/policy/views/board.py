@@ -26,6 +26,7 @@ from cluster.common.slices import Sliced
 from swoosh.client.task_index import list_open_tasks_in_start_order
 from swoosh.client.tasks import BoardSnapshot
 from swoosh.state import AgentPause, BoardTask, TaskState
+from swoosh.subjects import mark_rules
 
 SHOWN = 20
 SHOWN_MAX = 500
@@ -94,12 +95,13 @@ class BoardProgress(msgspec.Struct, frozen=True):
 class PauseBanner(msgspec.Struct, frozen=True):
     """Describes the web page's banner that says a person has paused the agents.
 
-    ``now`` is true if running attempts were stopped too.
+    ``now`` is true if running attempts were stopped too. ``seen`` is the mark that ends this pause.
     """
 
     since_ms: int
     now: bool
     sentence: str
+    seen: str
 
 
 class BoardPageView(msgspec.Struct, frozen=True, kw_only=True):
@@ -174,7 +176,7 @@ def build_board_view(source: BoardViewInputs, selection: BoardCardFilter) -> Sli
         today=used_today,
         day_budget=day_budget,
         day_summary=build_todays_usage_summary(source),
-        pause=_build_pause_banner(paused) if paused else None,
+        pause=_build_pause_banner(paused, mark_rules(board.rules)) if paused else None,
         actions=[PageActionName.ADD, PageActionName.RESUME if paused else PageActionName.PAUSE, PageActionName.BUDGETS],
     )
 
@@ -187,10 +189,9 @@ def _leave_out_briefs(progress: BoardProgress, board: BoardSnapshot) -> BoardPro
     return BoardProgress(progress.total - len(others), finished, counts, progress.removed)
 
 
-def _build_pause_banner(pause: AgentPause) -> PauseBanner:
-    return PauseBanner(
-        pause.since_ms, pause.now, f"{task_wording.capitalize_first_letter(task_wording.describe_agent_pause(pause))}."
-    )
+def _build_pause_banner(pause: AgentPause, seen: str) -> PauseBanner:
+    sentence = f"{task_wording.capitalize_first_letter(task_wording.describe_agent_pause(pause))}."
+    return PauseBanner(pause.since_ms, pause.now, sentence, seen)
 
 
 def _filter_tasks(names: list[str], tasks: Mapping[str, BoardTask], selection: BoardCardFilter) -> Sliced[list[str]]:

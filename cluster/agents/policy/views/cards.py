@@ -36,6 +36,7 @@ from cluster.agents.policy.views.wording import explain_wait_for_page
 from cluster.common.text import format_count_with_noun, to_short_line
 from swoosh.client.check_status import MergedCheckStatus
 from swoosh.state import PRIORITY_NORMAL, AttemptOutcome, BoardTask, RequestKind, TaskState, WaitCause
+from swoosh.status.task_waits import has_given_up
 
 TITLE_CHARS_MAX = 200
 _BADGE_CHARS_MAX = 36
@@ -250,7 +251,8 @@ def list_available_task_actions(task: BoardTask) -> list[PageActionName]:
         case _ if task.removed:
             return []
         case TaskState.OPEN:
-            return [PageActionName.EDIT, PageActionName.MESSAGE, PageActionName.STOP, PageActionName.DROP]
+            retry = [PageActionName.RETRY] if has_given_up(task) else []
+            return [*retry, PageActionName.EDIT, PageActionName.MESSAGE, PageActionName.STOP, PageActionName.DROP]
         case TaskState.CLAIMED:
             answer = (
                 [PageActionName.ANSWER_REQUEST]

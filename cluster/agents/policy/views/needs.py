@@ -16,9 +16,10 @@ from typing import Any
 
 import msgspec
 
+from cluster.agents.policy.attempts.availability import COMMAND_KEEPS_FAILING_REASON
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.plans.goals import format_plan_review_command, list_uncounted_tasks, map_goals_to_added_tasks
-from cluster.agents.policy.scheduling import members
+from cluster.agents.policy.scheduling import members, scheduler
 from cluster.agents.policy.scheduling.outages import detect_lasting_outage
 from cluster.agents.policy.scheduling.routing import format_start_worker_command
 from cluster.agents.policy.status import task_wording
@@ -26,6 +27,7 @@ from cluster.agents.policy.status.briefs import list_brief_statuses
 from cluster.agents.policy.status.task_status import (
     AgentAwaitingAnswer,
     AwaitingForgeMerge,
+    BlockedAfterGivingUp,
     EndedWithQuestion,
     InReview,
     MergeDelayed,
@@ -49,6 +51,7 @@ from cluster.common.text import (
     format_name_list,
     to_one_line,
     to_short_line,
+    to_short_reason,
 )
 from swoosh import budgets
 from swoosh.client.task_index import TaskGroup, get_task_index
@@ -71,6 +74,7 @@ from swoosh.status.issue_stops import find_forge_problem
 from swoosh.status.obstacles import describe_obstacle, list_runner_obstacles, list_standby_problems
 from swoosh.status.problem_codes import GRACE_PERIOD_MS, ProblemCode
 from swoosh.status.task_waits import TaskWait
+from swoosh.subjects import mark_rules, mark_task
 
 NEED_SENTENCE_CHARS_MAX = 400
 _LISTED_NAMES_MAX = 5
@@ -128,6 +132,7 @@ class NeedForPerson(msgspec.Struct, frozen=True, kw_only=True):
         tasks: These are the affected tasks. ``task`` is the first of them.
         subject: It names what is affected, such as some agents. It is None if the status of each task says everything.
         is_transient: The problem may still end by itself, so it needs nobody yet.
+        seen: It is the mark that its actions send: that of its task, or else of the board's rules.
     """
 
     key: str
@@ -146,6 +151,7 @@ class NeedForPerson(msgspec.Struct, frozen=True, kw_only=True):
     tasks: Sequence[str] = ()
     subject: str | None = None
     is_transient: bool = False
+    seen: str | None = None
 
 
 class BoardNeedsCollector:
@@ -266,6 +272,7 @@ REVIEW_NEED = NeedKind("review", "To review", "eye", actions=_JUDGE)
 WITHHELD_PUSH_NEED = NeedKind("withheld", "Not pushed", "shield", actions=(PageActionName.ALLOW_PUSH, *_JUDGE))
 _MISSING_MEMBER_NEED = NeedKind("role", "No member")
 STUCK_TASK_NEED = NeedKind("stuck", "Stuck", "alert", ColourTone.DANGER, _RETRY_ACTIONS)
+GAVE_UP_NEED = NeedKind("gave_up", "Gave up", actions=_RETRY_ACTIONS)
 _NEED_BY_WAIT_CAUSE: dict[str, NeedKind] = {
     WaitCause.STOPPED: NeedKind("stopped", "Stopped", "stop", ColourTone.NEUTRAL, _RETRY_ACTIONS),
     WaitCause.DECLINED: NeedKind("declined", "Declined", "stop", ColourTone.NEUTRAL, _RETRY_ACTIONS),
@@ -286,6 +293,7 @@ _TASK_NEEDS_BY_URGENCY = (
     REVIEW_NEED,
     STUCK_TASK_NEED,
     *_NEED_BY_WAIT_CAUSE.values(),
+    GAVE_UP_NEED,
 )
 
 
@@ -294,7 +302,8 @@ def _group_tasks_by_need(source: BoardViewInputs) -> Sliced[dict[NeedKind, list[
     tasks = source.board.tasks
     reviewers = [] if source.has_ended else [agent for agent in source.agents if _can_agent_review(agent)]
     found: dict[NeedKind, list[str]] = {kind: [] for kind in _TASK_NEEDS_BY_URGENCY}
-    for number, name in enumerate(source.board.in_state(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE), 1):
+    begun = source.board.in_state(TaskState.CLAIMED, TaskState.STUCK, TaskState.DONE)
+    for number, name in enumerate([*begun, *get_task_index(tasks).get_task_names(TaskGroup.WAITING)], 1):
         if kind := _classify_task_need(name, source, reviewers):
             found[kind].append(name)
         if number % TASKS_PER_SLICE == 0:
@@ -323,6 +332,10 @@ def _classify_task_need(name: str, source: BoardViewInputs, reviewers: list[Loca
             return REVIEW_NEED
         case TaskWait.VERDICT if source.has_ended:  # the members have ended too, though their leases may last
             return REVIEW_NEED
+        case TaskWait.FORGE:
+            return None
+        case _ if scheduler.is_waiting_for_any_merge(name, source.board):  # agents try again, but that may not help
+            return GAVE_UP_NEED
         case _:
             return None
 
@@ -364,6 +377,7 @@ def _build_task_need(kind: NeedKind, name: str, source: BoardViewInputs) -> Need
             detail=detail,
             request=request,
             command=command,
+            seen=mark_task(task),
         )
 
     match found:
@@ -389,6 +403,9 @@ def _build_task_need(kind: NeedKind, name: str, source: BoardViewInputs) -> Need
             return need(f"The work of {task.agent} waits for {awaited}. {why}", "swoosh review")
         case RetryLimitReached(failures):
             return need(f"It failed {task_wording.format_repeat_count(failures)}. {why}", retry)
+        case BlockedAfterGivingUp(reason):
+            then = "An agent tries again after other work is merged, or when you retry it."
+            return need(f"Its agent gave up: {wording.format_as_sentence(to_short_reason(reason))} {then}", retry)
         case StuckUntilRetry(WaitCause.BUDGET):
             return need(f"{why} A retry gives it a new budget.", retry)
         case StuckUntilRetry(WaitCause.NO_PROGRESS):
@@ -449,6 +466,7 @@ def _find_pause_or_budget_needs(source: BoardViewInputs) -> Iterator[NeedForPers
             subject=_ALL_TASKS_SUBJECT,
             since_ms=rules.paused.since_ms,
             command="swoosh resume",
+            seen=mark_rules(rules),
         )
     if (budget := rules.day_budget) and (spent := budgets.day_spent(rules, source.snapshot.usage, source.now_ms)):
         yield _build_need(
@@ -731,26 +749,37 @@ def _find_missing_login_need(source: BoardViewInputs) -> Iterator[NeedForPerson]
     if reasons:
         who = to_one_line(format_name_list(sorted(reasons), _LISTED_NAMES_MAX))
         yield _build_need(
-            NeedKind("login", "Not logged in", "lock", ColourTone.DANGER),
+            NeedKind("login", "Not logged in", "lock", ColourTone.DANGER, _list_cooldown_actions(source)),
             budgets.format_utc_day(source.now_ms),
             f"{who} {'is' if len(reasons) == 1 else 'are'} not logged in",
             f"Log in with the agent's own program, and the work continues. Its error: “{reasons[min(reasons)]}”",
             subject=who,
+            seen=mark_rules(board.rules),
         )
+
+
+def _list_cooldown_actions(source: BoardViewInputs) -> tuple[PageActionName, ...]:
+    """List the action that lets agents try again at once, unless it would also end a person's pause."""
+    return () if source.board.rules.paused or source.has_ended else (PageActionName.RESUME,)
 
 
 def _find_outage_need(source: BoardViewInputs) -> Iterator[NeedForPerson]:
     if outage := detect_lasting_outage(source.board):
         who = to_one_line(outage.latest.agent)
+        times = task_wording.format_repeat_count(outage.attempts)
+        what = f"The agents were unavailable {times}."
+        if outage.crashed:
+            crashed = format_name_list(outage.crashed, _LISTED_NAMES_MAX)
+            what = f"The agents' command keeps failing at once, with {crashed}."
         yield _build_need(
-            NeedKind("outage", "Agents unavailable", tone=ColourTone.DANGER),
+            NeedKind("outage", "Agents unavailable", "alert", ColourTone.DANGER, _list_cooldown_actions(source)),
             budgets.format_utc_day(outage.since_ms),
             f"{who} cannot work",
-            f"The agents were unavailable {task_wording.format_repeat_count(outage.attempts)}. "
-            f"The last reason: “{outage.latest.reason}”",
+            f"{what} The last reason: “{outage.latest.reason}”",
             subject=who,
             since_ms=outage.since_ms,
             command=f"swoosh task show {outage.task}",
+            seen=mark_rules(source.board.rules),
         )
 
 
@@ -770,15 +799,18 @@ def _find_halted_agent_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]
         who = to_one_line(format_name_list([each.name for each in agents], _LISTED_NAMES_MAX))
         since_ms = min(each.since_ms for each in agents)
         why, *others = dict.fromkeys(each.detail for each in agents)
+        is_lasting = cause in (AttemptCause.MACHINE, AttemptCause.BUDGET) or COMMAND_KEEPS_FAILING_REASON in why
+        actions = _list_cooldown_actions(source) if agents[0].is_in_cooldown else ()
         yield _build_need(
-            NeedKind("agent", f"Agent {activity}", tone=ColourTone.DANGER),
+            NeedKind("agent", f"Agent {activity}", "alert", ColourTone.DANGER, actions),
             f"{budgets.format_utc_day(since_ms)}:{activity}:{cause}",
             f"{who} {'has' if len(agents) == 1 else 'have'} {activity}",
             wording.format_as_sentence(f"paused: {why}" if activity is AgentActivity.PAUSED else why),
             subject=who,
             since_ms=since_ms,
             detail=replace_hidden_characters("\n".join(others)) or None,
-            is_transient=activity is AgentActivity.PAUSED and cause not in (AttemptCause.MACHINE, AttemptCause.BUDGET),
+            is_transient=activity is AgentActivity.PAUSED and not is_lasting,
+            seen=mark_rules(source.board.rules),
         )
 
 

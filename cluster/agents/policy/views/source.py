@@ -55,6 +55,12 @@ class LocalAgent:
     cause: AttemptCause | None = None
 
     @property
+    def is_in_cooldown(self) -> bool:
+        """Return whether the agent has paused after an error, so that `swoosh resume` lets it try again."""
+        is_told_to_wait = self.cause in (None, AttemptCause.PAUSE, AttemptCause.BUDGET)
+        return self.activity is AgentActivity.PAUSED and not is_told_to_wait
+
+    @property
     def is_halted(self) -> bool:
         """Return whether the agent is paused or stopped for a stated reason.
 

@@ -11,6 +11,7 @@ from cluster.agents.policy.status.task_status import (
     ApprovedByCouncil,
     EndedWithQuestion,
     MergedStatus,
+    ReadyToClaim,
     RemovedAfterRetention,
 )
 from cluster.agents.policy.status.usage import (
@@ -23,6 +24,7 @@ from cluster.agents.policy.status.usage import (
 from cluster.agents.policy.submissions import findings
 from cluster.agents.policy.submissions.unpushed import explain_pending_push
 from cluster.agents.policy.tasks.revert import describe_revert_status
+from cluster.agents.policy.views.agents import explain_paused_workers
 from cluster.agents.policy.views.cards import (
     Badge,
     ColourTone,
@@ -61,6 +63,7 @@ from swoosh.state import (
     Usage,
     UsageTotal,
 )
+from swoosh.subjects import mark_task
 
 SHOWN_LINKS_MAX = 100
 _TONE_BY_ATTEMPT_OUTCOME: dict[str, ColourTone] = {
@@ -188,6 +191,7 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     """Is the response to ``GET view/task``. Lists are oldest first.
 
     Attributes:
+        seen: It is the task's mark, which its actions send.
         title: It is given in full, for editing. So is ``text``, and ``body`` is its Markdown tree.
         source: It says where the task comes from. ``source_url`` is set if the page may link to it.
         outside: An outsider may have written its text.
@@ -213,6 +217,7 @@ class TaskView(msgspec.Struct, frozen=True, kw_only=True):
     project: str
     now_ms: int
     id: str
+    seen: str
     card: TaskCard
     title: str
     text: str
@@ -282,6 +287,7 @@ def build_task_view(source: BoardViewInputs, name: str) -> Sliced[TaskView]:
         project=source.project,
         now_ms=source.now_ms,
         id=name,
+        seen=mark_task(task),
         card=build_task_card(name, source),
         title=replace_hidden_characters(task.title),
         text=replace_hidden_characters(task.text),
@@ -364,6 +370,8 @@ def _describe_task_state(name: str, source: BoardViewInputs) -> str | None:
             board, source.snapshot.usage, source.now_ms
         ):
             return " ".join(map(format_as_sentence, filter(None, (standstill, why))))
+        case TaskState.OPEN if isinstance(found, ReadyToClaim) and (pause := explain_paused_workers(source)):
+            return " ".join(map(format_as_sentence, filter(None, (pause, why))))
         case _:
             return why
 

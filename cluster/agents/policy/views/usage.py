@@ -29,6 +29,7 @@ from cluster.common.slices import TASKS_PER_SLICE, Sliced
 from cluster.common.text import to_short_line
 from swoosh import budgets
 from swoosh.state import Attempt, BoardTask, TaskRules, TaskState, Usage, UsageTotal
+from swoosh.subjects import mark_rules
 
 SHOWN = 20
 SHOWN_MAX = 1_000
@@ -75,6 +76,7 @@ class UsageView(msgspec.Struct, frozen=True, kw_only=True):
         days: These are the latest days on which agents have worked, newest first.
         agents: It holds the first of the ``agents_total``, the costliest first. The same holds for ``tasks``.
         earlier: It is the usage of attempts that their tasks no longer keep. It is counted for no agent.
+        seen: It is the mark that a change of the budgets sends.
     """
 
     project: str
@@ -83,6 +85,7 @@ class UsageView(msgspec.Struct, frozen=True, kw_only=True):
     today: UsageSummary
     day_budget: BudgetUse | None
     task_budget: TaskBudget | None
+    seen: str
     resets_ms: int
     days: list[DayUsage]
     agents: list[AgentUsage]
@@ -181,6 +184,7 @@ def build_usage_view(source: BoardViewInputs, limit: int = SHOWN) -> Sliced[Usag
         today=used_today,
         day_budget=day_budget,
         task_budget=build_task_budget_view(source.board.rules),
+        seen=mark_rules(source.board.rules),
         resets_ms=budgets.compute_next_day_start_ms(source.now_ms),
         days=[
             DayUsage(

@@ -183,6 +183,40 @@ def test_an_unexplained_error_is_the_fault_of_a_task_once_the_command_works_with
     )
 
 
+def crash(availability, task, at_ms):
+    return availability.record_run_and_decide_ending(task, UNKNOWN, AgentRunCircumstances(at_ms, at_ms, 1, False))
+
+
+def test_the_only_task_with_which_a_working_command_crashes_fails_without_a_pause():
+    availability = AgentCommandAvailability()
+    availability.record_available_run("good", 0, succeeded=True)
+    assert [crash(availability, "bad", at_ms).outcome for at_ms in (1, 2, 3, 4)] == ["unavailable", *["failed"] * 3]
+    assert availability.cooldown is None
+
+
+def test_crashes_hold_back_other_tasks_only_once_the_command_has_crashed_with_three():
+    availability = AgentCommandAvailability()
+    held = []
+    for at_ms, task in enumerate("aabc"):
+        assert crash(availability, task, at_ms).outcome == "unavailable"
+        held.append("".join(sorted(availability.cooldown.only_tasks)) or "all")
+    assert held == ["a", "a", "ab", "all"]
+
+
+def test_a_limit_holds_back_all_tasks_also_during_a_cooldown_for_one():
+    availability = AgentCommandAvailability()
+    for at_ms in range(4):
+        crash(availability, "a", at_ms)
+    availability.record_unavailable_run("b", AgentUnavailability(AttemptCause.LIMIT, "limit", 5_000), 0, 5)
+    assert (availability.cooldown.why.cause, availability.cooldown.only_tasks) == ("limit", frozenset())
+
+
+def test_the_reason_for_a_failure_names_an_error_that_is_not_at_the_end_of_the_output():
+    cleanup = "".join(f"cleanup step {number}\n" for number in range(300))
+    reason = of_work(run(f"begin\nKeyError: 'port'\n{cleanup}", 1)).reason
+    assert reason == "KeyError: 'port'\n…\ncleanup step 298\ncleanup step 299"
+
+
 def test_a_run_that_began_before_the_first_error_does_not_blame_the_task():
     availability = AgentCommandAvailability()
     availability.record_unavailable_run("a", UNKNOWN, 1_000, 2_000)
