@@ -1377,6 +1377,9 @@ paths:
       security: [{}, {whooshToken: []}]
       parameters:
         - {name: status, in: query, schema: {enum: ["", open, claimed, completed, blocked, cancelled]}}
+        - {name: project, in: query, schema: {type: string}, description: Only the tasks of this project}
+        - {name: label, in: query, schema: {type: string}, description: Only the tasks with exactly this label}
+        - {name: Prefer, in: header, schema: {type: string}, description: "With `wait` or `wait=SECONDS`, the request waits up to ten seconds if no task matches"}
         - {name: limit, in: query, schema: {type: integer, minimum: 0, maximum: 500, default: 50}}
         - {name: offset, in: query, schema: {type: integer, minimum: 0, default: 0}}
         - {$ref: "#/components/parameters/consistency"}
@@ -1426,7 +1429,7 @@ paths:
       tags: [whoosh]
       operationId: whooshCompleteTask
       summary: Complete a task, report a failure, or give the task back
-      description: "Proposes TASK_DONE, or TASK_RETURNED if `status` is `failed` or `released`; for a task of a council's plan, EXECUTION_TASK_COMPLETED or EXECUTION_TASK_RELEASED. An `error` without a `status` is a failure, and an unknown `status` gets 400. The texts and up to 100 artifacts are kept whole, if they have at most 448 KiB together; more is refused, and the claim stays. A likely secret is redacted, and `warnings` says so. The task's evidence is the address of the first artifact, or the hash of the result if there is no artifact."
+      description: "Proposes TASK_DONE, or TASK_RETURNED if `status` is `failed` or `released`; for a task of a council's plan, EXECUTION_TASK_COMPLETED or EXECUTION_TASK_RELEASED. An `error` without a `status` is a failure, and an unknown `status` gets 400. The texts and up to 100 artifacts are kept whole, if they have at most 448 KiB together; more is refused, and the claim stays. A likely secret is redacted, and `warnings` says so. The task's evidence is the address of the first artifact, or the hash of the result if there is no artifact. If `attempt` names an attempt that has ended, the response is 409."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody
@@ -1437,7 +1440,7 @@ paths:
       tags: [whoosh]
       operationId: whooshReviewTask
       summary: Approve or reject the task of another member
-      description: "Proposes EXECUTION_APPROVAL_RECORDED. `verdict` is `approve` or `reject`, and a rejection needs a `reason`. `commit` or `evidence` may name the result that was reviewed. If a newer result has replaced that one, the response is 409. WHOOSH does not have this route."
+      description: "Proposes EXECUTION_APPROVAL_RECORDED. `verdict` is `approve` or `reject`, and a rejection needs a `reason`. `attempt`, `commit` or `evidence` may name the result that was reviewed. If a newer result has replaced that one, the response is 409. WHOOSH does not have this route."
       security: [{}, {whooshToken: []}]
       parameters: *whooshId
       requestBody: *whooshBody
@@ -2133,6 +2136,7 @@ components:
         role_profile: {$ref: "#/components/schemas/WhooshProfile"}
         agent_id: {type: string}
         task_id: {type: string}
+        attempt: {type: string, description: "Names the attempt that a claim of a task has begun, which its result or failure can send back"}
         status: {type: string}
         ucxl_address: {type: string}
         removed: {const: true, description: "The task was removed after the retention period. Left out otherwise"}
@@ -2246,6 +2250,7 @@ components:
         labels: {type: array, items: {type: string}}
         created_at: {type: [string, "null"], description: When its issue arrived}
         claimed_by: {type: [string, "null"]}
+        attempt: {type: [string, "null"], description: "Names the latest attempt, which a review can send back. Null before the first claim, and once a council's plan has ended"}
         evidence: {type: [string, "null"]}
         result: {type: [string, "null"], description: "The result of a completed task. It is a hash if a statechart before 13 could not keep the text"}
         reason: {type: [string, "null"], description: Why it was last opened again}

@@ -23,7 +23,7 @@ def append_rejected_result(c: Context[object], task: Task | BoardTask) -> tuple[
     is_from_caller = task.state == "DONE" and task.owner.startswith(WHOOSH_CALLER_PREFIX)
     if c.chart_version < LATE_REQUESTS_SINCE_VERSION or not is_from_caller:
         return task.rejected_results
-    return (*(task.rejected_results or ()), _hash_present_result(task))[-limits.REJECTIONS_KEPT :]
+    return (*(task.rejected_results or ()), hash_present_result(task))[-limits.REJECTIONS_KEPT :]
 
 
 def is_rejected_result(task: Task | BoardTask, reference: str, text: str) -> bool:
@@ -35,10 +35,11 @@ def may_replace_result(task: Task | BoardTask, principal: str, reference: str, t
     """Return whether an agent's new result may replace its unreviewed one, which only repeats a rejected result."""
     if not task.rejected_results or task.verdicts or (task.state, task.owner) != ("DONE", principal):
         return False
-    return _hash_present_result(task) in task.rejected_results and not is_rejected_result(task, reference, text)
+    return hash_present_result(task) in task.rejected_results and not is_rejected_result(task, reference, text)
 
 
-def _hash_present_result(task: Task | BoardTask) -> str:
+def hash_present_result(task: Task | BoardTask) -> str:
+    """Return the hash by which ``rejected_results`` would list the task's result."""
     if isinstance(task, BoardTask):
         return _hash_result(task.commit or task.evidence, task.note)
     return _hash_result(task.evidence, task.result or "")

@@ -22,7 +22,7 @@ from cluster.http.whoosh import agents, build_whoosh_routes, reading, tasks
 from cluster.http.whoosh.unserved import UNSERVED_ROUTES
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.node import Node
-from cluster.node.task_index import ANY_STATUS
+from cluster.node.task_index import TaskFilter
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.runtime.clock import Clock, run_with_timeout
 from swoosh import settings
@@ -245,7 +245,7 @@ async def _read_own_data(app: web.Application) -> tuple[MigrationSystemData, lis
         ):
             stalled.append(name)
     rows: list[dict[str, Any]] = []
-    while page := (await app[tasks.TASK_STATUS_INDEX].read_page(ANY_STATUS, len(rows), reading.PAGE_MAX)).tasks:
+    while page := (await app[tasks.TASK_STATUS_INDEX].read_page(TaskFilter(), len(rows), reading.PAGE_MAX)).tasks:
         rows += [tasks.build_task_view(*each) for each in page]
         await node.clock.sleep(0)
     return await inventory.parse_lists({RowKind.PROJECTS: projects, RowKind.TASKS: rows}, node.clock), stalled

@@ -1,11 +1,11 @@
-"""Lists the tasks of all projects by their WHOOSH status.
+"""Lists the tasks of all projects by their WHOOSH status, and by their labels.
 
 A project in memory has sorted lists of its tasks' names, which follow its changes. For any other project, the lists are
 compressed to a few bytes per task, and only the tasks of the requested page are read from the store.
 """
 
 import zlib
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
@@ -40,11 +40,25 @@ STATUS = {
 """Maps each state of a task to the status by which WHOOSH's callers know it."""
 ANY_STATUS = "any"
 KEYS_PER_BLOCK = 512
-_LISTS = (ANY_STATUS, *dict.fromkeys(STATUS.values()))
 _CLAIM_TRANSITION_BY_LOCATION = {TaskLocation.PLAN: "EXECUTION_TASK_CLAIMED", TaskLocation.BOARD: "TASK_CLAIMED"}
 
 
 AnyTask = Task | BoardTask | FinishedTask
+_ListName = tuple[str, str]
+"""A status, and a label or an empty text."""
+
+
+class TaskFilter(NamedTuple):
+    """Selects tasks. An empty ``label`` or ``project`` selects all."""
+
+    status: str = ANY_STATUS
+    label: str = ""
+    project: str = ""
+
+    @property
+    def list_name(self) -> _ListName:
+        """Return the name of the list that has a project's selected tasks."""
+        return (self.status, self.label)
 
 
 class TaskKey(NamedTuple):
@@ -75,18 +89,18 @@ class _CompressedLists(NamedTuple):
     """Holds the lists of a project that is not in memory, as blocks of ``KEYS_PER_BLOCK`` keys."""
 
     state_hash: str
-    blocks: Mapping[str, tuple[bytes, ...]]
-    counts: Mapping[str, int]
+    blocks: Mapping[_ListName, tuple[bytes, ...]]
+    counts: Mapping[_ListName, int]
     removed: int
 
     @classmethod
-    def from_keys(cls, state_hash: str, keys: Mapping[str, Sequence[TaskKey]], removed: int) -> _CompressedLists:
-        blocks = {status: tuple(_compress_keys(listed)) for status, listed in keys.items() if listed}
-        return cls(state_hash, blocks, {status: len(keys[status]) for status in blocks}, removed)
+    def from_keys(cls, state_hash: str, keys: Mapping[_ListName, Sequence[TaskKey]], removed: int) -> _CompressedLists:
+        blocks = {name: tuple(_compress_keys(listed)) for name, listed in keys.items()}
+        return cls(state_hash, blocks, {name: len(keys[name]) for name in blocks}, removed)
 
-    def get_keys(self, status: str, start: int, limit: int) -> list[TaskKey]:
+    def get_keys(self, name: _ListName, start: int, limit: int) -> list[TaskKey]:
         first, skipped = divmod(start, KEYS_PER_BLOCK)
-        blocks = self.blocks[status][first : (start + limit - 1) // KEYS_PER_BLOCK + 1]
+        blocks = self.blocks[name][first : (start + limit - 1) // KEYS_PER_BLOCK + 1]
         keys = [key for each in blocks for key in msgspec.msgpack.decode(zlib.decompress(each), type=list[TaskKey])]
         return keys[skipped : skipped + limit]
 
@@ -96,14 +110,14 @@ class _UpdatableLists:
 
     def __init__(self, project_id: str) -> None:
         self.project = state.build_uncreated_project_state(project_id)
-        self.keys: dict[str, list[TaskKey]] = {status: [] for status in _LISTS}
-        self.counts: Mapping[str, int] = {}
+        self.keys: dict[_ListName, list[TaskKey]] = {}
+        self.counts: Mapping[_ListName, int] = {}
         self.removed = 0
         self._dependents: dict[TaskKey, set[TaskKey]] = {}
         """For each task of the board, the open tasks that depend on it."""
 
-    def get_keys(self, status: str, start: int, limit: int) -> list[TaskKey]:
-        return self.keys[status][start : start + limit]
+    def get_keys(self, name: _ListName, start: int, limit: int) -> list[TaskKey]:
+        return self.keys[name][start : start + limit]
 
     def update_in_steps(self, chart: Chart, after: Project) -> Iterator[None]:
         before = self.project
@@ -122,23 +136,25 @@ class _UpdatableLists:
             for key in sorted(keys):
                 self._reindex_task(key, old, new, takes_claims=takes_claims)
                 yield
-        self.counts = {status: len(listed) for status, listed in self.keys.items() if listed}
+        self.counts = {name: len(listed) for name, listed in self.keys.items()}
 
     def _reindex_task(self, key: TaskKey, old: ProjectRegions, new: ProjectRegions, *, takes_claims: bool) -> None:
         previous = _find_task(old, key)
         task = _find_task(new, key)
         self.removed += _is_task_removed(task) - _is_task_removed(previous)
         previous, task = (None if _is_task_removed(each) else each for each in (previous, task))
-        insert_or_remove_key(self.keys[ANY_STATUS], key, task is not None)
+        lists = [] if task is None else _name_lists(task, _is_listed_by_status(task, new, takes_claims=takes_claims))
         if previous is not None:
-            insert_or_remove_key(self.keys[_get_whoosh_status(previous)], key, False)
+            for name in _name_lists(previous, True):
+                if name not in lists:
+                    _update_list(self.keys, name, key, False)
             for other in _list_open_task_dependencies(key, previous):
                 self._dependents[other].remove(key)
                 if not self._dependents[other]:
                     del self._dependents[other]
         if task is not None:
-            is_listed = _is_listed_by_status(task, new, takes_claims=takes_claims)
-            insert_or_remove_key(self.keys[_get_whoosh_status(task)], key, is_listed)
+            for name in lists:
+                _update_list(self.keys, name, key, True)
             for other in _list_open_task_dependencies(key, task):
                 self._dependents.setdefault(other, set()).add(key)
 
@@ -157,31 +173,42 @@ class TaskStatusIndex(LazyProjectIndex):
     def __init__(self, machine: Machine, clock: Clock) -> None:
         super().__init__(machine, clock)
         self._lists: dict[str, _ProjectLists] = {}
-        self._projects_by_status: dict[str, list[str]] = {status: [] for status in _LISTS}
-        self._totals = Counter[str]()
+        self._projects_by_list: dict[_ListName, list[str]] = {}
+        self._totals = Counter[_ListName]()
         self._removed = 0
         machine.cache.on_evicted.append(lambda project: self._compress_lists(project.id))
 
-    async def read_page(self, status: str, offset: int, limit: int) -> TaskPage:
-        """Return up to ``limit`` tasks with a status or with ``ANY_STATUS``, sorted by project and name."""
+    async def read_page(self, wanted: TaskFilter, offset: int, limit: int) -> TaskPage:
+        """Return up to ``limit`` of the ``wanted`` tasks, sorted by project and name."""
         while True:
             await self.reindex_changed_projects()
-            total = self._totals[status]
-            removed = self._removed
-            if (tasks := await self._read_tasks(list(self._select_keys(status, offset, limit)))) is not None:
+            total = self.count_tasks(wanted)
+            lists = self._lists.get(wanted.project)
+            removed = self._removed if not wanted.project else lists.removed if lists else 0
+            if (tasks := await self._read_tasks(list(self._select_keys(wanted, offset, limit)))) is not None:
                 return TaskPage(tasks, total, removed)
             await self._clock.sleep(0)
 
+    def count_tasks(self, wanted: TaskFilter) -> int:
+        """Return how many tasks are ``wanted``. Call this right after ``reindex_changed_projects``."""
+        if not wanted.project:
+            return self._totals[wanted.list_name]
+        lists = self._lists.get(wanted.project)
+        return lists.counts.get(wanted.list_name, 0) if lists else 0
+
     def _select_keys(
-        self, status: str, offset: int, limit: int
+        self, wanted: TaskFilter, offset: int, limit: int
     ) -> Iterator[tuple[str, Project | _CompressedLists, list[TaskKey]]]:
         """Yield each project of a page, with the state or lists from which its keys were taken, and these keys."""
-        for project_id in self._projects_by_status[status]:
+        if not self.count_tasks(wanted):
+            return
+        name = wanted.list_name
+        for project_id in [wanted.project] if wanted.project else self._projects_by_list[name]:
             lists = self._lists[project_id]
-            if offset >= lists.counts[status]:
-                offset -= lists.counts[status]
+            if offset >= lists.counts[name]:
+                offset -= lists.counts[name]
                 continue
-            keys = lists.get_keys(status, offset, limit)
+            keys = lists.get_keys(name, offset, limit)
             yield project_id, lists.project if isinstance(lists, _UpdatableLists) else lists, keys
             offset = 0
             limit = limit - len(keys)
@@ -225,9 +252,11 @@ class TaskStatusIndex(LazyProjectIndex):
 
     def _count_lists(self, project_id: str, lists: _ProjectLists, sign: int) -> None:
         self._removed += sign * lists.removed
-        for status, count in lists.counts.items():
-            self._totals[status] += sign * count
-            insert_or_remove_key(self._projects_by_status[status], project_id, sign > 0)
+        for name, count in lists.counts.items():
+            self._totals[name] += sign * count
+            if not self._totals[name]:
+                del self._totals[name]
+            _update_list(self._projects_by_list, name, project_id, sign > 0)
 
     def _compress_lists(self, project_id: str) -> None:
         if isinstance(lists := self._lists.get(project_id), _UpdatableLists):
@@ -236,7 +265,7 @@ class TaskStatusIndex(LazyProjectIndex):
 
 def _list_stored_tasks(chart: Chart, outline: ProjectOutline) -> Generator[None, None, _CompressedLists]:
     regions = as_project(outline.regions)
-    keys = {status: list[TaskKey]() for status in _LISTS}
+    keys = defaultdict[_ListName, list[TaskKey]](list)
     removed = regions.results.removed
     for location in TaskLocation:
         takes_claims = None
@@ -246,11 +275,29 @@ def _list_stored_tasks(chart: Chart, outline: ProjectOutline) -> Generator[None,
             if _is_task_removed(task):
                 removed += 1
             else:
-                keys[ANY_STATUS].append(key := TaskKey(name, location))
-                if _is_listed_by_status(task, regions, takes_claims=takes_claims):
-                    keys[_get_whoosh_status(task)].append(key)
+                for each in _name_lists(task, _is_listed_by_status(task, regions, takes_claims=takes_claims)):
+                    keys[each].append(TaskKey(name, location))
             yield
     return _CompressedLists.from_keys(outline.state_hash, {each: sorted(keys[each]) for each in keys}, removed)
+
+
+def get_whoosh_labels(task: AnyTask) -> Sequence[str]:
+    """Return the labels by which WHOOSH's callers know a task, which are those of its issue if it has one."""
+    if not isinstance(task, BoardTask):
+        return ()
+    return task.issue.labels if task.issue else task.labels or ()
+
+
+def _name_lists(task: AnyTask, is_listed_by_status: bool) -> list[_ListName]:
+    statuses = (ANY_STATUS, _get_whoosh_status(task)) if is_listed_by_status else (ANY_STATUS,)
+    return [(status, label) for label in dict.fromkeys(("", *get_whoosh_labels(task))) for status in statuses]
+
+
+def _update_list[K](lists: dict[_ListName, list[K]], name: _ListName, key: K, is_listed: bool) -> None:
+    """Put ``key`` into a list, or take it out. An empty list is removed, since labels come and go."""
+    insert_or_remove_key(lists.setdefault(name, []), key, is_listed)
+    if not lists[name]:
+        del lists[name]
 
 
 def _compress_keys(keys: Sequence[TaskKey]) -> Iterator[bytes]:

@@ -63,9 +63,9 @@ async def test_a_page_is_read_again_if_its_stored_tasks_change_meanwhile(node, b
     index = task_index.TaskStatusIndex(node.machine, node.clock)
     node.on_applied.append(index.on_applied)
     evict_all(node.machine)
-    total = (await index.read_page("open", 0, 50)).total
+    total = (await index.read_page(task_index.TaskFilter("open"), 0, 50)).total
     monkeypatch.setattr(task_index, "PROJECTS_BETWEEN_PAUSES", 1)
-    reading = asyncio.ensure_future(index.read_page("open", 0, 50))
+    reading = asyncio.ensure_future(index.read_page(task_index.TaskFilter("open"), 0, 50))
     await asyncio.sleep(0)
     node.does("idle", "TASK_DROPPED", {"task": "t0", "reason": "so"})
     assert [each.task.state for each in (await reading).tasks] == ["OPEN"] * (total - 1)

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from cluster.http.whoosh.outcomes import parse_task_outcome
-from cluster.node.task_index import ANY_STATUS, TaskStatusIndex
+from cluster.node.task_index import ANY_STATUS, TaskFilter, TaskStatusIndex
 from cluster.providers.whoosh_settings import WhooshSettings
 from cluster.storage.kv import ColumnFamily
 from swoosh import limits
@@ -326,7 +326,7 @@ async def test_a_reader_that_hangs_up_leaves_the_index_whole(node):
     reader.cancel()
     assert not reader.done()
     node.does("atlas", "TASK_DROPPED", {"task": "t-0", "reason": "so"})
-    assert [(await index.read_page(status, 0, 1)).total for status in (ANY_STATUS, "open")] == [200, 199]
+    assert [(await index.read_page(TaskFilter(status), 0, 1)).total for status in (ANY_STATUS, "open")] == [200, 199]
 
 
 # --- a node that lags behind ------------------------------------------------------------------------------------------

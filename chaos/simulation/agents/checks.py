@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from chaos.simulation.agents.evidence_checks import has_come_back, has_failed_by_itself
 from chaos.simulation.agents.git import Link, Tree, list_added_lines, split_lines
-from chaos.simulation.agents.people import PERSON_KEYS
+from chaos.simulation.agents.people import OLD_VIEW_TEXT, PERSON_KEYS
 from chaos.simulation.agents.repository import DISK_FULL_MESSAGE, FakeWorkspace
 from chaos.simulation.agents.world import (
     CORRECTIONS_MAX,
@@ -102,6 +102,10 @@ class AgentChecks:
             old = before.tasks.get(name, new)
             if old.state == TaskState.CLAIMED and (new.state, new.claims) != (old.state, old.claims):
                 self._on_claim_ended(name, old, new, records)
+            if any(OLD_VIEW_TEXT in each for each in (*new.reasons, *(each.answer for each in new.answers or ()))):
+                self._report_violation(
+                    Guarantee.SEEN, f"an action on an old view has changed {name}, which was {old.state}"
+                )
             if new.claims > old.claims:
                 self._on_claim(name, new)
             if new.failures > old.failures and (excuse := self._explain_unfair_failure(name, old, new)):
@@ -294,8 +298,7 @@ class AgentChecks:
         if old.state == TaskState.ACCEPTED:
             return None  # see MergeChecks
         if old.state == TaskState.DONE:
-            is_rejected = self._person in new.verdicts or self._is_rejected(name, old.commit)
-            return None if is_rejected else "no reviewer meant to reject it"
+            return None if self._is_rejected(name, old.commit) else "no reviewer meant to reject it"
         claim = self._claims[name, old.claims]
         if claim.is_lost:
             return self._explain_unfair_lost_lease(name, old.claims)

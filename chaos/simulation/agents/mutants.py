@@ -51,6 +51,7 @@ from swoosh.client.tasks import BoardSnapshot
 from swoosh.regions.board import attempts, goals, retries, returns, submissions, usage
 from swoosh.regions.board.tasks import replace_tasks
 from swoosh.state import AttemptOutcome, ProjectUsage, TaskState
+from swoosh.subjects import SUBJECT_GUARD
 
 
 def _always_return(owner: Any, name: str, result: object) -> Callable[[], None]:
@@ -505,6 +506,10 @@ MUTANTS = {
             "a task that fails at once never stops",
             _always_return(AgentCommandAvailability, "is_error_caused_by_task", False),
         ),
+    ),
+    **_build_mutants(
+        Guarantee.SEEN,
+        ("ignore-what-was-seen", 0, "an action on an old view hits the present task", _without_guard(SUBJECT_GUARD)),
     ),
     **_build_mutants(
         Guarantee.PLAN_FOLLOWED,

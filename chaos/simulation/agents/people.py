@@ -32,12 +32,14 @@ from chaos.simulation.agents.world import (
     derive_key,
 )
 from cluster.agents.policy.status.task_status import EndedWithQuestion, derive_awaiting_input_status
-from swoosh.client import Accepted, Board, Outcome, Refused
+from swoosh.client import Accepted, Board, Outcome, Refused, mark_task
 from swoosh.regions.board.verdicts import APPROVE, REJECT
-from swoosh.state import TaskState
+from swoosh.state import BoardTask, TaskState
 
 PERSON_KEYS = "person:"
 """The idempotency keys of the user's steps begin with this. Nobody else may sign with the user's key."""
+OLD_VIEW_TEXT = "I have looked at this long ago."
+"""The user sends this answer or reason from a view that is out of date, so it must never reach the board."""
 AUTHOR = "author"
 APPROVER = "approver"
 _ENDINGS = {CommitKind.BAD: BUG, CommitKind.UNTIDY: UNTIDY, CommitKind.FLAKY: FLAKY}
@@ -78,7 +80,10 @@ class Person(_StepTaker):
         task = self._world.board.tasks[name]
         self._world.log_event("user", f"helps {name}")
         if isinstance(derive_awaiting_input_status(task), EndedWithQuestion):
-            await self.take_step(self.board.answer, name, ANSWER)
+            is_unsure = not task.answers and self._world.context.rng.draw_fraction("is unsure", name) < 0.3
+            await self.take_step(
+                self.board.answer, name, "Ask me again." if is_unsure else ANSWER, seen=mark_task(task)
+            )
         elif task.state == TaskState.DONE and task.goal:
             likes_it = task.past_verdicts or self._world.context.rng.draw_fraction("likes the plan", name) < 0.6
             if not (likes_it and await self.take_step(self.board.judge, name, task.evidence, APPROVE)):
@@ -93,7 +98,15 @@ class Person(_StepTaker):
         elif self._world.task_profiles[name].trait in UNSOLVABLE_TRAITS:
             await self.take_step(self.board.drop, name, "nobody can do it")
         elif task.state == TaskState.STUCK:
-            await self.take_step(self.board.reopen, name, "try again")
+            await self.take_step(self.board.reopen, name, "try again", seen=mark_task(task))
+
+    async def act_on_old_view(self, name: str, task: BoardTask) -> None:
+        """Answer or retry a task in a window that still shows it as the stuck ``task``."""
+        asks = isinstance(derive_awaiting_input_status(task), EndedWithQuestion)
+        self._world.log_event("user", f"{'answers' if asks else 'retries'} {name} on an old view")
+        await self.take_step(
+            self.board.answer if asks else self.board.reopen, name, OLD_VIEW_TEXT, seen=mark_task(task)
+        )
 
     async def change_check(self) -> None:
         """Switch between the ordinary check and the strict one."""

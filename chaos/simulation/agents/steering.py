@@ -9,7 +9,7 @@ from chaos.simulation.agents.people import Person
 from chaos.simulation.agents.world import World
 from chaos.simulation.plan import Step
 from swoosh.regions.board.verdicts import REJECT
-from swoosh.state import AgentInputRequest, Budget, LineComment, TaskState
+from swoosh.state import AgentInputRequest, BoardTask, Budget, LineComment, TaskState
 
 WAIT_FOR_TASK_SECONDS = 40.0
 """The user waits this long for a task to act on."""
@@ -28,7 +28,8 @@ class Steering:
         self._sleep = world.context.clock.sleep
         self._texts = count(1)
         self._noticed: set[str] = set()
-        world.on_board.append(self._notice_requests)
+        self._old_views: dict[str, BoardTask] = {}
+        world.on_board += [self._notice_requests, self._act_on_old_views]
 
     def perform_step(self, step: Step) -> bool:
         """Start to perform a step. Return False if it is not a step of this class."""
@@ -82,6 +83,15 @@ class Steering:
     async def _do_budget(self, step: Step) -> None:
         self._world.log_event("user", f"sets the budget of a {step.to}: {step.with_}")
         await self._person.take_step(self._board.set_budgets, **{step.to: Budget(**step.with_)})
+
+    def _act_on_old_views(self) -> None:
+        """Keep a view of each stuck task, and act on it once the task is merged, or stuck after another attempt."""
+        for name, task in self._world.board.tasks.items():
+            old = self._old_views.get(name)
+            if old and task.claims > old.claims and task.state in (TaskState.STUCK, TaskState.MERGED):
+                self._start_in_background(self._person.act_on_old_view(name, self._old_views.pop(name)))
+            if task.state == TaskState.STUCK:
+                self._old_views.setdefault(name, task)
 
     def _notice_requests(self) -> None:
         for name, task in self._world.board.tasks.items():

@@ -46,6 +46,7 @@ class Guarantee(StrEnum):
     PROGRESS = "progress"
     BUDGETS = "budgets and pauses hold"
     STEERING = "steering arrives"
+    SEEN = "an action applies only to what its author has seen"
     LABELS = "only an agent with its labels takes a task"
     PLAN_FOLLOWED = "the board follows the plan"
     GOALS = "a goal adds only the accepted plan"

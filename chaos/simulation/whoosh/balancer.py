@@ -19,6 +19,8 @@ from swoosh.client import Accepted, Rejected, Unavailable
 from swoosh.client.transport import HttpReply
 
 DELAY_SECONDS = (1.5, 6.0)
+DISTURBED_WITH_ATTEMPT = 0.3
+"""This share of the requests that name their attempt is copied, delayed or dropped."""
 UNREAD_TIMEOUT_SECONDS = 1.0
 ABANDONED = "requests that waited at a node and were retried"
 BURST_SECONDS = 4.0
@@ -45,7 +47,9 @@ class SimulatedBalancer:
         nodes = sorted(context.members, key=lambda name: context.rng.draw_fraction("node", number, name))
         if self._callers.has_bursts and call.path.endswith("/claim"):
             self._hold_until_burst(raw)
-        if call.method == "POST" and context.rng.draw_fraction("disturbed", number) < self._callers.disturbed:
+        is_named = self._callers.names_attempts and call.path.endswith(("/complete", "/review"))
+        disturbed = DISTURBED_WITH_ATTEMPT if is_named else self._callers.disturbed
+        if call.method == "POST" and context.rng.draw_fraction("disturbed", number) < disturbed:
             disturbance = context.rng.pick_one(DISTURBANCES, "disturbance", number)
             self.counts[disturbance] += 1
             if disturbance != DROPPED:

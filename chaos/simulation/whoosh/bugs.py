@@ -4,7 +4,11 @@ from chaos.simulation.mutants import Mutant
 from chaos.simulation.patching import substitute
 from cluster.chaos.whoosh.checker import BOARD_DIFFERS
 from cluster.chaos.whoosh.history import RequestKind
-from cluster.http.whoosh import arrival, issue_order, stated_times
+from cluster.http.whoosh import arrival, issue_order, stated_times, tasks
+
+
+def _ignore_the_attempt() -> None:
+    substitute(tasks, "parse_named_attempt", lambda _said: "")
 
 
 def _ignore_the_sockets_age() -> None:
@@ -25,6 +29,12 @@ def _take_a_burst_for_a_slow_clock() -> None:
 
 
 MUTANTS = {
+    "ignore-the-attempt": Mutant(
+        "a request counts for the latest attempt, whichever it names",
+        _ignore_the_attempt,
+        kind=f"{RequestKind.RESULT} applied too often",
+        seed=3,
+    ),
     "take-a-burst-for-a-slow-clock": Mutant(
         "old requests that arrive together show a slow clock",
         _take_a_burst_for_a_slow_clock,

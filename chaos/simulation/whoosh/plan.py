@@ -33,6 +33,8 @@ class Callers(msgspec.Struct, frozen=True):
     """After this many seconds, the load balancer tries another node."""
     has_tcp_info: bool = True
     """If this is true, the nodes' sockets know how long a request has waited."""
+    names_attempts: bool = False
+    """If this is true, results, failures and reviews name their attempt, and are disturbed whatever the headers."""
 
 
 def read_callers(plan: Plan) -> Callers:
@@ -46,7 +48,7 @@ def generate_plan(seed: int, nodes: int = 3) -> Plan:
     rng = builder.rng
     has_wrong_clocks = rng.random() < 0.3
     callers = _draw_callers(builder, has_wrong_clocks=has_wrong_clocks)
-    callers = replace(callers, has_bursts=bool(callers.disturbed) and seed % 2 == 1)
+    callers = replace(callers, has_bursts=bool(callers.disturbed) and seed % 2 == 1, names_attempts=seed % 4 == 3)
     builder.add_step(CALLERS_STEP, at=0.0, **msgspec.to_builtins(callers))
     faults = ["pause", "pause", "pause", "isolate", "hand_over"]
     if callers.timeout == 1.0 and callers.has_tcp_info:  # a node that dies loses the webhooks that have got a 202

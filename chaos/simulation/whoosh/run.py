@@ -83,6 +83,7 @@ class WhooshSimulation(Simulation):
             "w",
             refusal_seconds=_compute_refusal_seconds(plan, callers),
             rival_claims=BURST_CLAIMS if callers.has_bursts else 1,
+            names_attempts=callers.names_attempts,
         )
         self._jobs: list[asyncio.Task[object]] = []
 

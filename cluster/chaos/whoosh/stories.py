@@ -40,7 +40,8 @@ class WhooshStories:
     """Tells stories in projects whose ids begin with ``prefix``, until `stop` is called.
 
     With a wrong clock, a caller's claims of something that has changed hands may be refused for ``refusal_seconds``.
-    A rival that wants a task sends ``rival_claims`` claims in vain.
+    A rival that wants a task sends ``rival_claims`` claims in vain. With ``names_attempts``, results, failures and
+    reviews name their attempt, and some arrive only during a later attempt.
 
     With ``create_plain_project``, tasks and issues get projects that have neither a council nor a repository. So no
     real agent is offered a role, and no helper calls a forge.
@@ -54,6 +55,7 @@ class WhooshStories:
         *,
         refusal_seconds: float = 0.0,
         rival_claims: int = 1,
+        names_attempts: bool = False,
         history: WhooshHistory | None = None,
         create_plain_project: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
@@ -64,6 +66,7 @@ class WhooshStories:
         self._prefix = prefix
         self._refusal_seconds = refusal_seconds
         self._rival_claims = rival_claims
+        self._names_attempts = names_attempts
         self._is_stopped = False
 
     def stop(self) -> None:
@@ -92,18 +95,28 @@ class WhooshStories:
         task_id = f"{project}.{task}"
         agent = f"{project}-agent"
         failures = 0
+        named: dict[str, str] = {}
+        earlier = named
 
         async def send(kind: RequestKind, route: str, by: str, **fields: str) -> None:
-            await self._post(f"tasks/{task_id}/{route}", {"agent_id": by, **fields})
+            await self._post(f"tasks/{task_id}/{route}", {"agent_id": by, **named, **fields})
             self.history.accepted.append(CountedRequest(project, kind, task, by))
 
+        async def send_late(route: str, by: str, **fields: str) -> None:
+            if earlier:
+                await self._post(f"tasks/{task_id}/{route}", {"agent_id": by, **earlier, **fields}, is_refused=True)
+
         for attempt in count(1):
-            await self._claim(f"tasks/{task_id}/claim", {"agent_id": agent})
+            claim = await self._claim(f"tasks/{task_id}/claim", {"agent_id": agent})
+            earlier = named
+            if self._names_attempts:
+                named = {"attempt": msgspec.json.decode(claim.body)["attempt"]}
             self.history.accepted.append(CountedRequest(project, RequestKind.TASK_CLAIM, task, agent))
             self.history.task_holders[task_id] = agent
             for _ in range(self._rival_claims if self._chance.random() < 0.3 else 0):
                 await self._post(f"tasks/{task_id}/claim", {"agent_id": f"{project}-rival"}, is_refused=True)
             await self._caller.clock.sleep(self._chance.uniform(*WORK_SECONDS))
+            await send_late("complete", agent, status="failed" if attempt % 2 else "completed", result="An old map")
             may_fail = failures < FAILURES_PER_TASK
             endings = ("released", "failed", "rejected", "rejected") if may_fail else ("released", "approved")
             ending = self._chance.choice(endings)
@@ -112,6 +125,7 @@ class WhooshStories:
             else:
                 verdict = "approve" if ending == "approved" else "reject"
                 await send(RequestKind.RESULT, "complete", agent, result=f"map {attempt}")
+                await send_late("review", f"{project}-slow-reviewer", verdict="approve")
                 await send(RequestKind.REVIEW, "review", f"{project}-reviewer", verdict=verdict, reason="I looked.")
             if ending == "approved":
                 return
@@ -258,7 +272,7 @@ class WhooshStories:
         await self._caller.wait_for(f"projects/{project}", lambda shown: shown.get("status", "boot") != "boot")
         return project
 
-    async def _claim(self, route: str, body: Mapping[str, Any]) -> None:
+    async def _claim(self, route: str, body: Mapping[str, Any]) -> HttpReply:
         await self._pause()
         reply = await self._caller.post(route, body)
         for _ in range(round(self._refusal_seconds / RETRY_SECONDS)):
@@ -266,6 +280,7 @@ class WhooshStories:
                 await self._caller.clock.sleep(RETRY_SECONDS)
                 reply = await self._caller.post(route, body)
         _check_status(f"{route} {body}", reply, is_refused=False)
+        return reply
 
     async def _post(self, route: str, body: Mapping[str, Any], *, is_refused: bool = False) -> None:
         await self._pause()

@@ -34,6 +34,7 @@ from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
 from cluster.node.source_index import TaskSourceIndex
 from cluster.node.task_index import TaskStatusIndex
+from cluster.node.task_waits import TaskWaits
 from cluster.security.permissions import Permission
 
 
@@ -45,6 +46,7 @@ def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
     app[tasks.TASK_STATUS_INDEX] = TaskStatusIndex(node.machine, node.clock)
     indexes = (app[reading.PROJECT_INDEX], app[tasks.TASK_STATUS_INDEX])
     app[INDEX_BUILDER] = IndexBuilder(node, indexes, app[PROJECTS_WITH_BOARDS])
+    waits = app[tasks.TASK_WAITS] = TaskWaits(app[tasks.TASK_STATUS_INDEX], node.clock)
     app[webhooks.ISSUE_LOCKS] = WeakValueDictionary()
     app[webhooks.TEXT_FILTER_LOCK] = asyncio.Lock()
     app[ingest.SOURCE_LOCKS] = WeakValueDictionary()
@@ -52,7 +54,17 @@ def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
     app[stated_times.SENDER_CLOCKS] = stated_times.SenderClocks()
     app[arrival.FREEZE_DETECTOR] = arrival.FreezeDetector(node.clock)
     app.cleanup_ctx.append(arrival.run_freeze_detector)
-    node.on_applied += [each.on_applied for each in indexes]
+    node.on_applied += [*(each.on_applied for each in indexes), waits.on_applied]
+        app[reading.PROJECT_INDEX].on_applied,
+        app[tasks.TASK_STATUS_INDEX].on_applied,
+        waits.on_applied,
+    ]
+    node.health.on_cannot_serve.append(waits.end_all)
+    app.on_shutdown.append(_end_task_waits)
+
+
+async def _end_task_waits(app: web.Application) -> None:
+    app[tasks.TASK_WAITS].end_all()
 
 
 def add_whoosh_routes(app: web.Application) -> None:

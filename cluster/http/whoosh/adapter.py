@@ -100,6 +100,7 @@ class TransitionIntent(NamedTuple):
             was sent, the request is a late copy.
         is_earlier_form: Says whether a record with other inputs is what this request stood for in an earlier state.
         evidence: Holds the addresses that the proposal cites.
+        says_again: These fields replace those of `says` if the request was applied before.
     """
 
     transition: str
@@ -116,6 +117,7 @@ class TransitionIntent(NamedTuple):
     copies: Iterable[IdempotencyGeneration] = ()
     is_earlier_form: Callable[[WalRecord], bool] = lambda record: False
     evidence: tuple[str, ...] = ()
+    says_again: Mapping[str, Any] = MappingProxyType({})
 
 
 class AlreadyDoneDecision(NamedTuple):
@@ -343,7 +345,7 @@ def _find_response_without_proposal(
 ) -> web.Response | None:
     """Return the response if the request was applied before, is late or is refused. Return None to propose it."""
     if first := _find_first_outcome(request, call, project_id, intent):
-        return responses.build_whoosh_response(first, intent.says, created=False)
+        return responses.build_whoosh_response(first, {**intent.says, **intent.says_again}, created=False)
     if not intent.copies and _is_plainly_on_time(request, intent.ordered_as):
         return intent.refusal
     sent = arrival.estimate_send_time(request)
@@ -351,7 +353,7 @@ def _find_response_without_proposal(
         first, applied_ms = copied
         if applied_ms <= sent.latest_ms:
             return _build_perhaps_late_response("this request may have waited here while a copy of it was applied")
-        response = responses.build_whoosh_response(first, intent.says, created=False)
+        response = responses.build_whoosh_response(first, {**intent.says, **intent.says_again}, created=False)
         response[IS_LATE_KEY] = True
         return response
     if intent.refusal is not None or intent.ordered_as is None:

@@ -32,7 +32,7 @@ EXCERPT_CHARS = 2_000
 UNKNOWN_FIELDS_WARNING = "result: missing, so the unknown fields count as the result; send result or artifacts"
 _ENVELOPE_FIELDS = frozenset(
     {"agent_id", "agent", "id", "agent_name", "task_id", "status", "success", "error"}
-    | {"version", "schema_version", "request_id"}
+    | {"version", "schema_version", "request_id", "attempt"}
 )
 _KNOWN_FIELDS = _ENVELOPE_FIELDS.union(RESULT_FIELDS, REASON_FIELDS, _FURTHER_REASON_FIELDS)
 _EXCERPT_HASH_DIGITS = 12
