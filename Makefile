@@ -312,9 +312,10 @@ whoosh-councils: $(STAMP) ## Take 20 councils of WHOOSH's agents through two cyc
 
 BENCH_MODULE_scheduling := chaos.bench.scheduling
 BENCH_MODULE_idle       := tests.benchmarks.idle
+BENCH_MODULE_waiting    := tests.benchmarks.waiting
 
 .PHONY: bench
-bench: $(STAMP) ## Measure throughput, latency and CPU time beside etcd and Restate, or what NAME= says: agents, audit, blocking, browser, commands, core, floods, growth, idle, large, memory, pages, restore, retention, scheduling, slow-parts, steady, take or workspaces (OPTIONS=--help)
+bench: $(STAMP) ## Measure throughput, latency and CPU time beside etcd and Restate, or what NAME= says: agents, audit, blocking, browser, commands, core, floods, growth, idle, large, memory, pages, restore, retention, scheduling, slow-parts, steady, take, waiting or workspaces (OPTIONS=--help)
 	@$(BIN)/python -m $(or $(BENCH_MODULE_$(NAME)),chaos $(or $(NAME),bench)) $(OPTIONS)
 
 ##@ Tools and housekeeping

@@ -69,16 +69,14 @@ def request(question):
     return step("alice", "TASK_REQUEST_MADE", kind="question", text=question)
 
 
-def plan_brief(attempt):
-    criteria = [{"id": name, "text": f"It {name}", "quote": "Parse it."} for name in ("reads", "writes")]
+def plan_and_verify(attempt, commit, *more):
+    names = ("reads", "writes", *more)
+    criteria = [{"id": name, "text": f"It {name}", "quote": "Parse it."} for name in names]
     planned = CLAIM + step("alice", "BRIEF_PLANNED", revision=1, criteria=criteria)
-    return planned + step("op", "TASK_JUDGED", commit=f"plan:{attempt}", verdict="approve")
-
-
-def verify(commit):
-    results = [{"id": name, "verdict": "met", "evidence": "I tried it."} for name in ("reads", "writes")]
+    planned += step("op", "TASK_JUDGED", commit=f"plan:{attempt}", verdict="approve")
+    results = [{"id": name, "verdict": "met", "evidence": "I tried it."} for name in names]
     claim = step("bob", "TASK_CLAIMED", f"verify-{TASK}", agent="bo", lease_ms=60_000)
-    return claim + step("bob", "BRIEF_VERIFIED", f"verify-{TASK}", revision=1, commit=commit, results=results)
+    return planned + claim + step("bob", "BRIEF_VERIFIED", f"verify-{TASK}", revision=1, commit=commit, results=results)
 
 
 OTHER_CRITERION = step("op", "BRIEF_CRITERION_UNMET", criterion="writes", reason="It does not.")
@@ -188,8 +186,8 @@ TABLE = [
     Row(
         "unmet",
         lambda it: goals.MarkCriterionUnmet(TASK, "reads", "It does not.", seen=it.seen),
-        *(plan_brief(1) + verify("a" * 40), OTHER_CRITERION),
-        OTHER_CRITERION + plan_brief(2) + verify("b" * 40),
+        *(plan_and_verify(1, "a" * 40), OTHER_CRITERION),
+        OTHER_CRITERION + plan_and_verify(2, "b" * 40, "logs"),
         "b" * 40,
     ),
     Row("follow-up", lambda it: tasks.AddFollowUpTask(TASK, "More", seen=it.seen), MERGE, PRIORITY, RETRY + MERGE),

@@ -36,6 +36,7 @@ TINY_SIZES = {
     "blocking": ("--share 0.1 --seconds 1", ""),
     "large": ("--share 0.01 --minutes 0.1", ""),
     "audit": ("--merges 10", ""),
+    "waiting": ("--seconds 1 --workers 6 --tasks 2", ""),
 }
 """For each NAME of `make bench`, its options, and values for the constants in chaos/bench that have no option."""
 

@@ -20,7 +20,7 @@ from swoosh.chart import Transition
 from swoosh.proposal import CLUSTER
 from swoosh.reports import REPORT_INPUT, StepReport
 from swoosh.schema import describe_type_shape
-from swoosh.subjects import SEEN_INPUT, Mark
+from swoosh.subjects import SEEN_INPUT
 
 
 @click.command(epilog="Example: swoosh transitions PROJECT_CREATED")
@@ -56,7 +56,7 @@ def build_transition_details(transition: Transition) -> dict[str, Any]:
     if transition.takes_report:
         shapes[REPORT_INPUT] = describe_type_shape(StepReport, with_added_fields=True)
     if transition.about:
-        shapes[SEEN_INPUT] = describe_type_shape(Mark)
+        shapes[SEEN_INPUT] = describe_type_shape(str)
     return {
         "name": transition.name,
         "why": transition.why,

@@ -302,7 +302,7 @@ async def test_a_wrong_request_is_explained_and_takes_no_step(site):
         ("add", {"title": "Parser"}, 409, "There already is a task parser"),
         ("add", {"title": " "}, 400, "The title is empty."),
         ("add", {"title": "Deploy", "after": ["none"]}, 409, "none"),
-        ("add", {"title": "Deploy", "text": "x" * 500_000}, 409, "text"),
+        ("add", {"title": "Deploy", "text": "x" * 500_000}, 400, "The description may have 65,536 characters"),
         ("add", {"title": "Deploy", "notes": "x"}, 400, "unknown field `notes`"),
         ("add", {"title": "Deploy", "idem_key": ""}, 400, "idem_key"),
         ("answer", {"task": "parser", "text": "Yes"}, 409, "parser"),

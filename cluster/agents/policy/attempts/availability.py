@@ -5,7 +5,7 @@ It decides when the agents pause for a cooldown, and when an error is the task's
 A known cause, such as a usage limit, pauses all agents with that command. The pause lasts until the limit's reset time
 if the agent reported that time, and otherwise doubles each time. An error without a known cause may come from the
 command or from the task. At first such an error does not count as a failed attempt, and other tasks go ahead. If the
-command has worked, and then fails again with the same task and with no other, the task is at fault. If that remains
+command has worked, and then keeps failing with the same task and with no other, the task is at fault. If that remains
 unclear, the cooldown holds back only the one or two tasks with such errors.
 
 A command that fails with one task after the other is probably broken. If the command has never succeeded, its agents
@@ -42,6 +42,8 @@ ERRORS_BEFORE_BLAMING_TASK = 10
 """After this many unexplained errors with one task, the task is blamed for them, provided that the agent's command
 has worked at least once.
 """
+ERRORS_BEFORE_BLAMING_ONLY_SUSPECT = 2
+"""So many errors suffice if the command has failed with no other task since it last worked."""
 FAILED_TASKS_BEFORE_BLAMING_COMMAND = 3
 COOLDOWNS_BEFORE_GIVING_UP = {AttemptCause.LOGIN: 3, AttemptCause.MACHINE: 8, AttemptCause.UNKNOWN: 8}
 """Maps each cause of unavailability to a number of consecutive cooldowns.
@@ -177,7 +179,8 @@ class AgentCommandAvailability:
             return False
         if self._errors[task] >= ERRORS_BEFORE_BLAMING_TASK:
             return self._has_worked
-        if why.cause is AttemptCause.UNKNOWN and self._has_worked and self._suspects.keys() == {task}:
+        is_only_suspect = why.cause is AttemptCause.UNKNOWN and self._has_worked and self._suspects.keys() == {task}
+        if is_only_suspect and self._errors[task] >= ERRORS_BEFORE_BLAMING_ONLY_SUSPECT:
             return True
         others = [began_ms for other, began_ms in self._worked.items() if other != task]
         # A run that began before the first error does not show that the command still works.

@@ -190,7 +190,7 @@ def crash(availability, task, at_ms):
 def test_the_only_task_with_which_a_working_command_crashes_fails_without_a_pause():
     availability = AgentCommandAvailability()
     availability.record_available_run("good", 0, succeeded=True)
-    assert [crash(availability, "bad", at_ms).outcome for at_ms in (1, 2, 3, 4)] == ["unavailable", *["failed"] * 3]
+    assert [crash(availability, "bad", at_ms).outcome for at_ms in range(1, 6)] == ["unavailable"] * 2 + ["failed"] * 3
     assert availability.cooldown is None
 
 

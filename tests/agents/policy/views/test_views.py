@@ -121,7 +121,7 @@ def test_needs_come_in_their_order_of_urgency():
         ("day_budget", None, ("budgets",), "Today the agents have used 10 tokens of a "),
         ("commits", None, (), "Main fails the check."),
         ("merge", "delayed", (), "The target is checked out."),
-        ("login", None, (), "Log in with the agent's own program, and t"),
+        ("login", None, ("resume",), "Log in with the agent's own program, and t"),
         ("agent", None, (), "Its command fails."),
     ]
     assert len(needs) == 12 and [need.kind for need in needs.list_most_urgent_needs(3)] == [
