@@ -293,7 +293,7 @@ def _name_lists(task: AnyTask, is_listed_by_status: bool) -> list[_ListName]:
     return [(status, label) for label in dict.fromkeys(("", *get_whoosh_labels(task))) for status in statuses]
 
 
-def _update_list[K](lists: dict[_ListName, list[K]], name: _ListName, key: K, is_listed: bool) -> None:
+def _update_list[K: str | TaskKey](lists: dict[_ListName, list[K]], name: _ListName, key: K, is_listed: bool) -> None:
     """Put ``key`` into a list, or take it out. An empty list is removed, since labels come and go."""
     insert_or_remove_key(lists.setdefault(name, []), key, is_listed)
     if not lists[name]:
