@@ -32,7 +32,7 @@ class TaskAttempts(NamedTuple):
         return cls(task, f"{regions.cycle}.{plan.plan_hash[-_HASH_DIGITS:]}." if plan else "")
 
     @property
-    def count(self) -> int:
+    def begun(self) -> int:
         """Return how many attempts have begun."""
         task = self.task
         return task.claims if isinstance(task, BoardTask) else task.releases + (task.state != "OPEN")
@@ -45,8 +45,8 @@ class TaskAttempts(NamedTuple):
         """Return the latest attempt's name, if any. A hash in it tells apart the results of one that has several."""
         task = self.task
         if task.state == "DONE" and (self._has_had_other_result() or self._may_get_other_result()):
-            return f"{self.name(self.count)}-{hash_present_result(task)[:_HASH_DIGITS]}"
-        return self.name(self.count) if self.count else None
+            return f"{self.name(self.begun)}-{hash_present_result(task)[:_HASH_DIGITS]}"
+        return self.name(self.begun) if self.begun else None
 
     def name_ended_claim(self, principal: str) -> str:
         """Return the name of an attempt of ``principal`` that has ended. A plan's task knows only its latest one."""
@@ -57,7 +57,7 @@ class TaskAttempts(NamedTuple):
 
     def explain_late_report(self, named: str, *, is_result: bool) -> str | None:
         """Say why a result or a failure cannot count for the attempt ``named``. Return None if it may."""
-        if named.partition("-")[0] != self.name(self.count):
+        if named.partition("-")[0] != self.name(self.begun):
             return self._describe_other_attempt(named)
         if self.task.state == "CLAIMED" or (is_result and self._was_interrupted()):
             return None
@@ -65,7 +65,7 @@ class TaskAttempts(NamedTuple):
 
     def explain_late_review(self, named: str) -> str | None:
         """Say why a review of the attempt ``named`` is not about the present result. Return None if it is."""
-        is_first_result = named == self.name(self.count) and not self._has_had_other_result()
+        is_first_result = named == self.name(self.begun) and not self._has_had_other_result()
         return None if is_first_result or named == self.name_latest() else self._describe_other_attempt(named)
 
     def _describe_other_attempt(self, named: str) -> str:

@@ -63,6 +63,7 @@ ALWAYS = [
     task("STUCK", failures=3),
     *(task("STUCK", wait=Wait(code, "why")) for code in ("question", *state.WaitCause, "of_a_later_release")),
     *(task("CLAIMED", request=AgentInputRequest(1, kind, "May I?")) for kind in state.RequestKind),
+    task("OPEN", wait=Wait("blocked", "why", 9)),
     submitted(holds=("a secret",)),
     task("DONE", commit=WORK, holds=("a secret",), unpushed=state.Unpushed("laptop", "withheld", "a secret")),
     submitted(attempts=attempts("review", "question")),
@@ -71,7 +72,6 @@ ALWAYS = [
 ]
 NEVER = [
     task("OPEN"),
-    task("OPEN", wait=Wait("blocked", "why", 9)),
     task("CLAIMED", request=AgentInputRequest(1, "question", "May I?", answer="yes")),
     task("ACCEPTED", commit=WORK, holds=("a secret",)),
     task("MERGED", merged=WORK),
