@@ -175,7 +175,8 @@ def test_the_guarantees_hold_in_a_random_history(seed):
         if transition == "TASK_JUDGED":
             assert signer not in wrote[name]
             assert signer == "op" or not (before.holds and after.state == "ACCEPTED")
-        is_fault = "failed" in (*inputs, inputs.get("outcome")) or inputs.get("verdict") == "reject"
+        is_rejected_by_agent = inputs.get("verdict") == "reject" and signer != "op"
+        is_fault = "failed" in (*inputs, inputs.get("outcome")) or is_rejected_by_agent
         if signer != "op" or transition != "TASK_REOPENED":
             keeps_crashing = signer == "n1" and lost_in_a_row[name] > FREE_LOST_LEASES_MAX
             assert after.failures - before.failures == (is_fault or keeps_crashing), (transition, inputs)
