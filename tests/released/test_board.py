@@ -113,6 +113,6 @@ async def test_a_board_of_format_2_is_upgraded_and_goes_on(tmp_path):
     finally:
         cluster.close()
     failures = {name: task.failures for name, task in tasks.items() if task.state == "OPEN" and name != "claimed"}
-    assert failures == {"open": 0, "done": 1, "accepted": 0, "stuck": 0}
+    assert failures == {"open": 0, "done": 0, "accepted": 0, "stuck": 0}, "an operator's rejection costs no try"
     assert tasks["open"].answers[0].answer == "The first." and tasks["merged"].state == "MERGED"
     assert_verifies(home / "node-1")
