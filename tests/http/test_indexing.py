@@ -7,7 +7,7 @@ import pytest
 from cluster.http import indexing
 from cluster.node.boards import BoardProjectTracker
 from cluster.node.indexes import ProjectIndex
-from cluster.node.task_index import TaskStatusIndex
+from cluster.node.task_index import TaskFilter, TaskStatusIndex
 from cluster.runtime.clock import ManualClock
 from swoosh import state
 from tests.helpers.core.eviction import evict_all
@@ -45,7 +45,7 @@ async def test_one_pass_after_catching_up_leaves_nothing_for_the_first_caller(re
     node.has_caught_up = True
     await pass_time(node, 1)
     assert not builder.delays_readiness and projects.ids == ["a", "b", "c"]
-    await tasks.read_page("open", 0, 10)
+    await tasks.read_page(TaskFilter("open"), 0, 10)
     assert {"a", "b"} <= set(read) and len(read) == len(set(read))
 
 

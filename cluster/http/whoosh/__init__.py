@@ -55,10 +55,6 @@ def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
     app[arrival.FREEZE_DETECTOR] = arrival.FreezeDetector(node.clock)
     app.cleanup_ctx.append(arrival.run_freeze_detector)
     node.on_applied += [*(each.on_applied for each in indexes), waits.on_applied]
-        app[reading.PROJECT_INDEX].on_applied,
-        app[tasks.TASK_STATUS_INDEX].on_applied,
-        waits.on_applied,
-    ]
     node.health.on_cannot_serve.append(waits.end_all)
     app.on_shutdown.append(_end_task_waits)
 
