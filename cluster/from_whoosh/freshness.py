@@ -9,6 +9,7 @@ from collections import deque
 from aiohttp import web
 
 from cluster.http.rate import is_from_trusted_proxy
+from cluster.http.request import has_caller_left
 from cluster.http.whoosh import arrival
 from cluster.http.whoosh.stated_times import SENDERS_MAX, parse_request_start_ms
 from cluster.runtime.clock import Clock
@@ -48,7 +49,7 @@ class FreshnessCheck:
         """Raise ``StaleRequestError`` if the request must not be sent to WHOOSH any more."""
         if not self.get_seconds_left(request):
             raise StaleRequestError(f"this request has waited for over {WAIT_SECONDS_MAX:g} s")
-        if request.transport is None or request.transport.is_closing():
+        if has_caller_left(request):
             raise StaleRequestError("the caller no longer waits for this request")
 
     def _was_delayed_by_proxy(self, request: web.Request) -> bool:

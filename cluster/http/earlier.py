@@ -12,6 +12,7 @@ from cluster.http.request import (
     NODE_APP_KEY,
     build_read_origin_fields,
     get_request_deadline,
+    has_caller_left,
     parse_int_parameter,
     parse_project_parameter,
     wait_for_requested_consistency,
@@ -111,7 +112,7 @@ async def read_past_project_state(
     )
     try:
         while not await wait_for_future_or_deadline(node.clock, node.clock.monotonic() + CALLER_CHECK_SECONDS, reading):
-            if request.transport is None or request.transport.is_closing():
+            if has_caller_left(request):
                 raise EarlyResponse(responses.build_refusal_response(Code.NOT_KEPT, "the caller has gone"))
     finally:
         reading.cancel()

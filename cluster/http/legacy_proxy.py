@@ -24,7 +24,7 @@ from aiohttp import web
 from cluster.http import responses
 from cluster.http.connections import serve_app_on_port
 from cluster.http.hop_headers import remove_hop_by_hop_headers
-from cluster.http.request import read_limited_body
+from cluster.http.request import has_caller_left, read_limited_body
 from cluster.runtime.clock import Clock
 from cluster.runtime.process import catch_stop_signals
 from swoosh import limits
@@ -112,8 +112,7 @@ class ShimProxy:
         """Send a POST with the missing fields added, repeating it until a node can answer."""
 
         async def send(amended: AmendedRequest, seconds: float) -> aiohttp.ClientResponse:
-            has_caller_left = request.transport is None or request.transport.is_closing()
-            if has_caller_left and await self._may_reach_whoosh(request):
+            if has_caller_left(request) and await self._may_reach_whoosh(request):
                 raise RequestNotSent("the caller no longer waits for this request")
             wish = build_prefer_header(request.headers, seconds)
             return await self._send_to_first_endpoint(

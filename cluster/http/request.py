@@ -197,6 +197,11 @@ def _is_utf8_compatible(charset: str) -> bool:
         return False
 
 
+def has_caller_left(request: web.Request) -> bool:
+    """Return whether the request's connection is closed, so that nobody waits for the response."""
+    return request.transport is None or request.transport.is_closing()
+
+
 async def read_limited_body(request: web.Request, largest: int, clock: Clock, seconds: float) -> bytes:
     """Read the whole body, up to `largest` bytes and `seconds`, whatever length the headers claim.
 
