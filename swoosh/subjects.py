@@ -20,6 +20,7 @@ SUBJECT_GUARD = "subject_unchanged"
 Mark = Annotated[str, msgspec.Meta(min_length=1, max_length=128)]
 _HASH_DIGITS = 8
 _QUOTED_CHARS_MAX = 300
+_MICROS_PER_CENT = 10_000
 _ADVICE = "Nothing was done. Look at it again, and repeat this if you still want it"
 
 
@@ -139,7 +140,8 @@ def _describe_task_state(task: BoardTask) -> str:
 
 
 def _describe_budget(budget: Budget) -> str:
-    limits = [f"${budget.cost_micros / 1_000_000:.2f}"] if budget.cost_micros else []
+    dollars, cents = divmod((budget.cost_micros or 0) // _MICROS_PER_CENT, 100)
+    limits = [f"${dollars}.{cents:02}"] if budget.cost_micros else []
     limits += [f"{budget.tokens:,} tokens"] if budget.tokens else []
     return " and ".join(limits) or "no limit"
 

@@ -492,9 +492,9 @@ def test_the_core_never_walks_a_set_unsorted() -> None:
 
 
 SDK_KNOWS = re.compile(
-    r"swoosh\.(?:client|canonical|signing|hlc|hashing|proposal|facts|principal|outcome|errors|limits"
+    r"swoosh\.(?:client|canonical|signing|hlc|hashing|proposal|facts|principal|outcome|errors|limits|subjects"
     r"|board_council\.BoardCouncil|read_tokens|statements|state\.(?:AgentPool|AnsweredQuestion|BoardTask|Budget|Choice|Delivery|LineComment|MergeQueue"
-    r"|RemarkReply|RepositoryIdentity"
+    r"|PoolPause|RemarkReply|RepositoryIdentity"
     r"|ConflictSource|Criterion|CriterionResult|EvidenceRun|Finding|MergeWarning|PullContent|RebuildAnswer|Unpushed"
     r"|ProjectUsage|ProposedTask|PullState|TaskRules|Usage|ProjectHold))\b"
 )
