@@ -81,6 +81,8 @@ async def visit_the_page(ada, url):
         server = ada.starts(f"{opening} --print")
         await asyncio.to_thread(server.wait_for_log_pattern, "Ctrl-C")
         await page.goto(next(word for word in server.read_log().split() if "#token=" in word))
+        await expect(page.get_by_role("heading", name="The board of atlas")).to_be_attached(timeout=60_000)
+        await page.get_by_role("link", name="Cluster", exact=True).click()
         await shows_only_atlas()
         await browser.close()
 
