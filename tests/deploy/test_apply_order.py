@@ -332,6 +332,7 @@ def read_installed_files(root):
 
 
 @pytest.mark.parametrize("machines", [STAGING], indirect=True)
+@pytest.mark.extended
 def test_a_second_cluster_needs_free_ports_restarts_in_order_and_leaves_the_first_alone(machines, tmp_path):
     production = install_stopped_cluster(machines.root, port=8800)
     before = read_installed_files(tmp_path)

@@ -73,8 +73,13 @@ class Workstation:
     ("platform", "kind", "fault"),
     [
         ("compose", "volume", "docker stop swoosh_swoosh-1"),
-        ("swarm", "secret", "docker service scale --detach swoosh_node-1=0"),
-        ("kubernetes", "secret", "kubectl delete --context production -n default pod swoosh-1"),
+        pytest.param("swarm", "secret", "docker service scale --detach swoosh_node-1=0", marks=pytest.mark.extended),
+        pytest.param(
+            "kubernetes",
+            "secret",
+            "kubectl delete --context production -n default pod swoosh-1",
+            marks=pytest.mark.extended,
+        ),
     ],
 )
 def test_a_directory_changes_only_what_is_its_own(tmp_path, platform, kind, fault):

@@ -145,7 +145,7 @@ def test_an_outage_includes_the_time_in_which_the_leader_could_not_even_append()
     compare_with_callers([("disk_low", "FG", 11), ("pause", "LF", 7), ("slow_disk", "LFG", 10)], seed=17)
 
 
-@pytest.mark.parametrize("seconds", [15, 18, 20, 24])
+@pytest.mark.parametrize("seconds", [15, *(pytest.param(each, marks=pytest.mark.extended) for each in (18, 20, 24))])
 def test_a_jump_of_all_clocks_and_its_correction_are_two_outages(seconds):
     """The simulated caller keeps the true time, and is also refused in between, so its pauses are not compared."""
     with closing(OutageSimulation(Plan(1, rarer=100))) as simulation:

@@ -9,7 +9,7 @@ from tests.helpers.needs import needs
 
 pytestmark = [needs("prometheus", "haproxy", "gcc"), pytest.mark.timeout(400)]
 
-IN_CI = ("killed-follower", "denied-license", "dead-balancer", "dead-helper", "stuck-project")
+IN_CI = ("killed-follower", "stuck-project")
 
 
 @pytest.mark.parametrize(
