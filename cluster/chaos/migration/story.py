@@ -26,6 +26,8 @@ STEP_SECONDS_MAX = 120.0
 COPY_ATTEMPTS_MAX = 10
 CALM_SECONDS = 35.0
 """For 30 seconds after a node's start, the comparison skips mismatches."""
+SWITCH_SECONDS = 1.0
+"""A node that has not applied a switch yet passes a write on to WHOOSH alone, where only an import would find it."""
 PLANTING_ATTEMPTS_MAX = 3
 ROWS_PER_PAGE = 500
 ROLLOUT_PLAN = {
@@ -133,6 +135,7 @@ class MigrationStory:
             await self._live_through(Stage.BACK)
         await self._copy_data(to_whoosh=False)
         await self._switch("swoosh")
+        await self._site.clock.sleep(SWITCH_SECONDS)
         async with self._callers.run():
             await self._live_through(Stage.SWOOSH_AGAIN)
 
