@@ -168,10 +168,7 @@ async def _execute_steps(
         if step.adds is not None:
             with_task.add(step.project)
 
-    async def execute_in_order(sequence: Sequence[MigrationStep]) -> None:
-        for step in sequence:
-            await execute(step)
-
+    execute_in_order = partial(run_for_each, action=execute, at_once=1)
     await execute_in_order(by_project.pop("", ()))
     await run_for_each(by_project.values(), execute_in_order, at_once)
     await run_for_each(own_issues, execute, at_once)

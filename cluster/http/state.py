@@ -186,11 +186,11 @@ async def get_projects(request: web.Request) -> web.Response:
     await wait_for_requested_consistency(request)
     scope = get_request_context(request).scope
     visible = node.machine.project_ids() if scope.is_all else sorted(filter(node.machine.has_project, scope.names))
-    counts = {}
-    if parse_bool_parameter(request, "counts"):
-        counts["counts"] = count_categories((await request.app[CATEGORY_INDEX].read(visible)).values())
-    if wanted.attention or wanted.phase:
-        projects = await request.app[CATEGORY_INDEX].read(visible)
+    wants_counts = parse_bool_parameter(request, "counts")
+    is_filtered = bool(wanted.attention or wanted.phase)
+    projects = await request.app[CATEGORY_INDEX].read(visible) if wants_counts or is_filtered else {}
+    counts = {"counts": count_categories(projects.values())} if wants_counts else {}
+    if is_filtered:
         visible = [name for name, categories in projects.items() if wanted.selects(categories)]
     if parse_bool_parameter(request, "only_ids"):
         ids, paging = select_page(visible, request.query.get("search", ""), after, max(1, len(visible)))

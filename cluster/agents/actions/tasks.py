@@ -164,7 +164,7 @@ class StopTaskAction(ActionOnSubject, frozen=True):
     reason: str = ""
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        reason = require_nonblank_text(self.reason.strip() or DEFAULT_STOP_REASON, "reason")
+        reason = require_short_text(self.reason.strip() or DEFAULT_STOP_REASON, "reason")
         outcome = await sender.board.stop(self.task, reason, seen=self.seen, idem_key=sender.idem_key)
         return ActionResult(outcome, f"{self.task} is stopped until you retry it.", self.task)
 
@@ -176,7 +176,7 @@ class ReleaseTaskAction(ActionOnSubject, frozen=True):
     reason: str = ""
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        reason = require_nonblank_text(self.reason.strip() or DEFAULT_RELEASE_REASON, "reason")
+        reason = require_short_text(self.reason.strip() or DEFAULT_RELEASE_REASON, "reason")
         outcome = await sender.board.give_back(self.task, reason, seen=self.seen, idem_key=sender.idem_key)
         return ActionResult(outcome, f"{self.task} is open again.", self.task)
 
@@ -191,7 +191,7 @@ class RetryTaskAction(ActionOnSubject, frozen=True):
     reason: str = ""
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        hint = require_nonblank_text(self.reason.strip() or DEFAULT_RETRY_REASON, "hint")
+        hint = require_short_text(self.reason.strip() or DEFAULT_RETRY_REASON, "hint")
         tasks = (await sender.board.read()).tasks
         task = tasks.get(self.task)
         if task and read_stop(task) and sender.at_forge is None:  # the forge may no longer be followed
@@ -232,7 +232,7 @@ class DropTaskAction(ActionOnSubject, frozen=True):
     shown_dependents: tuple[str, ...] | None = None
 
     async def _propose_steps(self, sender: ActionSender) -> ActionResult:
-        reason = require_nonblank_text(self.reason.strip() or DEFAULT_DROP_REASON, "reason")
+        reason = require_short_text(self.reason.strip() or DEFAULT_DROP_REASON, "reason")
         board = sender.board
         tasks = (await sender.board.read()).tasks
         waiting = list_all_waiting_dependents(self.task, tasks)

@@ -114,12 +114,11 @@ class _PresenceAnnouncer:
     def _is_announcement_current(self) -> bool:
         if self._told is not self._compute_presence():
             return False
+        if self._told is PoolPresenceStatus.GONE:
+            return True
         pause = self._find_pause() if self._told is PoolPresenceStatus.PAUSED else None
-        has_same_details = (self._told_labels, self._told_pause_end_ms) == (
-            self._first.labels,
-            pause and pause.until_ms,
-        )
-        return self._told is PoolPresenceStatus.GONE or has_same_details
+        pause_end_ms = pause.until_ms if pause else None
+        return self._told_labels == self._first.labels and self._told_pause_end_ms == pause_end_ms
 
     def _count_running_agents(self) -> int:
         return len(set(self._agents).intersection(self._pool.shared.running))
@@ -177,9 +176,8 @@ class _PresenceAnnouncer:
                 heartbeats=True,
             )
             outcome = await announce(pause=pause)
-            if pause and isinstance(
-                outcome, Refused
-            ):  # the statechart of 0.14.0 takes no reason, or a policy forbids it
+            # The statechart of 0.14.0 takes no reason, and a policy may forbid one.
+            if pause and isinstance(outcome, Refused):
                 outcome = await announce()
             self._has_lease = isinstance(outcome, Accepted)
             if isinstance(outcome, Refused):

@@ -50,7 +50,7 @@ def describe_unused_partial_check(found: DetectedCheckCommand) -> str:
     )
 
 
-def format_check_options(found: DetectedCheckCommand | SuggestedCheck) -> str:
+def format_check_options(found: DetectedCheckCommand) -> str:
     """Format the options of `swoosh up` that choose a command."""
     return shlex.join((*(("--setup", found.setup) if found.setup else ()), "--check", found.command))
 
@@ -77,10 +77,10 @@ def explain_missing_check(detected: Sequence[DetectedCheckCommand], failure: str
     """Say why none of the ``detected`` commands is the check. ``failure`` describes the first that was tried."""
     if failure:
         return failure
+    if detected and detected[0].missing:
+        return describe_missing_programs(detected[0])
     if detected:
-        return (
-            describe_missing_programs(detected[0]) if detected[0].missing else format_partial_check_warning(detected[0])
-        )
+        return format_partial_check_warning(detected[0])
     return "SWOOSH found no test command. Name one with --check 'COMMAND'. Until then, it looks after each merge."
 
 
