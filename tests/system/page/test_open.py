@@ -8,6 +8,7 @@ import pytest
 from playwright.async_api import expect
 
 from cluster.agents.policy.plans.goals import NewGoal
+from cluster.events.outages import OUTAGE_CODE, OUTAGE_MS_MIN
 from tests.helpers.common.caller_tls import Authority
 from tests.helpers.system.gitea import needs_gitea
 from tests.helpers.system.machines import machine, until
@@ -158,15 +159,30 @@ async def test_the_page_opens_without_a_leader_and_goes_on_with_one(found, machi
         await expect(page.locator("#timeline-summary")).to_contain_text("unknown whether the cluster accepted work")
         await expect(page.locator("#summary")).to_contain_text(f"{survivor} has had no contact with a majority since")
         await expect(page.locator("#term")).to_contain_text("without a leader")
-        await expect(page.locator("#lanes [data-key=cluster] .unknown")).to_be_visible()
+        await expect(page.locator("#lanes [data-key=cluster] .unknown").last).to_be_visible()
         await expect(
             page.locator(f"#lanes [data-key={survivor}]").get_by_title("no contact with a majority").last
         ).to_be_visible()
         await expect(page.get_by_role("rowheader", name=others[0])).to_be_visible()
         await page.reload()
+
+    async def read_events():
+        async with cluster.open_client("operator", via=[survivor]) as client:
+            return await client.get("/members/events")
+
+    async def is_long_enough_for_an_outage():
+        found = await read_events()
+        return found["now_ms"] - found["no_majority_since_ms"] > OUTAGE_MS_MIN
+
+    async def has_reported_its_end():
+        states = {each["state"] for each in (await read_events())["events"] if each["code"] == OUTAGE_CODE}
+        return states == {"ended"}
+
+    await cluster.wait_for("an outage", is_long_enough_for_an_outage)
     cluster.start(*others)
     await expect(page.locator("#timeline-summary")).to_contain_text(re.compile(r"^\d outages?\b"))
     await expect(page.locator("#events li", has_text="had an outage").first).not_to_contain_text("ongoing")
+    await cluster.wait_for("the survivor's report", has_reported_its_end)  # the page may have asked another node
 
     cluster.kill(*others)
     await asyncio.to_thread(cluster.stop, survivor)

@@ -287,10 +287,10 @@ async def test_only_a_node_that_does_not_answer_is_called_silent(page, context, 
     async with serving(UnreplicatedNode(), context) as url:
         await page.clock.install()
         await page.goto(url)
-        await shows(page, "#connection", "Live")
+        await expect(page.locator("#refused .nothing")).to_be_visible()  # lists that were never read have no age
         await page.route("**/rejections?*", lambda route: route.abort())
         await page.clock.fast_forward(5_000)
-        await shows(page, "#connection", "As of ")
+        await shows(page, "#connection", re.compile("^As of [^,]+$"))
         await expect(page.locator("#status")).not_to_have_text("No response")
         await page.route("**/*", lambda route: route.fulfill(status=503, body="<html>"))  # as HAProxy does
         for is_hidden in (True, False):  # the page ends its stream while nobody looks at it
@@ -309,9 +309,12 @@ async def test_a_node_that_hangs_is_not_called_live_or_healthy(page, context):
         await shows(page, "#connection", re.compile(r"As of .*, \d+s ago"))
         await expect(page).not_to_have_title("Healthy – SWOOSH")
         await shows(page, "#summary", "try the page of n2 or n3")
-        await page.unroute("**/members")
-        async with page.expect_response("**/members"):
-            await go(page, "/default")
+
+
+async def test_a_board_says_its_age_while_the_node_hangs(page, context):
+    async with serving(BoardNode.with_tasks(1), context) as url:
+        async with page.expect_event("requestfinished", lambda request: request.url.endswith("/members")):
+            await page.goto(f"{url}#/default")
         await page.route("**/members", lambda route: None)
         await shows(page, "#banners", "What you see is from ")
 
@@ -326,6 +329,9 @@ async def test_projects_that_need_a_person_are_counted_and_listed(page, context)
         await page.set_viewport_size({"width": 320, "height": 700})
         await page.goto(f"{url}#/cluster?hours=1")
         await shows(page, "#attention", "2 projects need a person")
+        await expect(page.locator("#members tbody tr")).to_have_count(3)  # what appears later would move the list
+        await expect(page.locator("#lanes .axis")).to_be_visible()
+        await expect(listed).to_have_count(3)
         await page.get_by_role("link", name="2 paused").press("Enter")
         await expect(listed).to_have_text(["atlas", "zeta"])
         await expect(page.locator("#projects ol")).to_be_in_viewport()

@@ -49,13 +49,14 @@ async def test_nothing_of_one_key_is_left_for_the_next(page, context, watch):
         await sign_in(page, create_token(node, "stranger"))
         await expect(page).to_have_url(f"{url}#/hub/statechart")
         await expect(page.locator("#chart")).to_be_visible()
-        for view in ("statechart", "history"):
+        for view, refusal in (("statechart", "#standing"), ("history", ".history [role=alert]")):
             await page.goto(f"{url}#/takeover/{view}")
-            await expect(page.get_by_text("ada may only read hub").filter(visible=True)).to_be_visible()
+            await expect(page.locator(refusal)).to_contain_text("ada may only read hub")
 
         await page.goto(f"{url}#/hub/statechart")
         await expect(page.locator("#chart")).to_be_visible()
-        limit_ada_to(node, "takeover")
+        async with page.expect_event("load"):  # the view shows the refusal a moment before the page loads itself anew
+            limit_ada_to(node, "takeover")
         await expect(page.locator("#standing")).to_contain_text("ada may only read takeover")
         await expect(page.locator("#chart")).to_be_hidden()
 
