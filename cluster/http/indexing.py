@@ -56,6 +56,8 @@ class IndexBuilder:
             await clock.sleep(compute_seconds_to_next_multiple(clock, CHECK_SECONDS))
             if self._has_many_changes:
                 await self._index_changed_projects()
+            for index in self._indexes:
+                await index.reindex_aging_projects(CHECK_SECONDS)
 
     async def _index_changed_projects(self) -> None:
         machine = self._node.machine

@@ -1,33 +1,36 @@
 """Knows of each project its phases and why it needs a person, so that `GET /projects` can filter and count them all.
 
-A project is read when somebody first asks, and again after it has changed. A wait can also begin or end without a step,
-as when a runner falls silent. So each request reads a few unchanged projects again, and none is trusted for long.
+A project is read after a start, and again after it has changed. While it has work, a wait can also begin or end without
+a step, as when a runner falls silent. So such projects are read again in turn: a few for each request, and the others
+in the background.
 """
 
 import math
-from collections import Counter
-from collections.abc import Collection, Iterable
+from collections import Counter, OrderedDict
+from collections.abc import Collection, Iterable, Iterator
 from enum import StrEnum, auto
-from heapq import nsmallest
+from itertools import chain, islice, takewhile
 from typing import NamedTuple
 
 from aiohttp import web
 
 from cluster.http.bodies.projects import collect_phases
+from cluster.node.indexes import LazyProjectIndex
 from cluster.node.node import Node
 from cluster.storage.project_summaries import TaskSelector
 from swoosh import state
 from swoosh.chart import Chart
 from swoosh.errors import Malformed
-from swoosh.machine import Applied
 from swoosh.proposal import CLUSTER
-from swoosh.status.project_status import compute_project_status
+from swoosh.status.project_status import can_status_change_without_step, compute_project_status
 from swoosh.status.wait_reasons import UNUSED_PROJECT_WAIT_TEXT, ProjectCondition
 
 REREAD_PROJECTS = 100
 REREAD_SECONDS = 4.0
 """A request reads `REREAD_PROJECTS` unchanged projects again, if they were last read at least this long ago."""
 TRUSTED_SECONDS = 300.0
+ROUND_SECONDS = 240.0
+"""The background reads them all in this time, so that a request seldom meets one that is no longer trusted."""
 
 
 class Attention(StrEnum):
@@ -54,6 +57,11 @@ class Categories(NamedTuple):
     phases: frozenset[str]
 
 
+class _Group(NamedTuple):
+    categories: Categories
+    names: set[str]
+
+
 class CategoryFilter(NamedTuple):
     """Selects the projects with any of the reasons in ``attention`` and in the ``phase``, if those are set."""
 
@@ -78,60 +86,82 @@ def parse_category_filter(attention: str, phase: str, chart: Chart) -> CategoryF
     return CategoryFilter(reasons, phase)
 
 
-def count_categories(projects: Iterable[Categories]) -> dict[str, object]:
-    """Count the projects that need a person, in all and for each reason, and the projects in each phase."""
-    alike = Counter(projects)
-    attention = dict.fromkeys(Attention, 0)
-    phases = Counter[str]()
-    for categories, count in alike.items():
-        for reason in categories.attention:
-            attention[reason] += count
-        phases.update(dict.fromkeys(categories.phases, count))
-    return {
-        "need_person": sum(count for categories, count in alike.items() if categories.attention),
-        "attention": {reason.value: count for reason, count in attention.items()},
-        "phases": dict(sorted(phases.items())),
-    }
+class ProjectCategoryIndex(LazyProjectIndex):
+    """Groups the projects by their categories. ``reader`` reads as much of a project as its status needs.
 
+    Call ``count`` and ``select`` right after ``refresh``, with no await in between.
+    """
 
-class ProjectCategoryIndex:
-    """Holds the categories of each project. ``reader`` reads as much of a project as its status needs."""
+    _SKIPPED = frozenset({CLUSTER})
 
     def __init__(self, node: Node, reader: TaskSelector) -> None:
+        super().__init__(node.machine, node.clock)
         self._node = node
         self._reader = reader
-        self._categories: dict[str, Categories] = {}
-        self._read_at: dict[str, float] = {}
-        """Has the monotonic time at which each project was read, unless it has changed since."""
-        self._distinct: dict[Categories, Categories] = {}
-        """Lets the many projects with the same categories share one object."""
+        self._groups: dict[Categories, _Group] = {}
+        self._group_by_project: dict[str, _Group] = {}
+        self._read_at: OrderedDict[str, float] = OrderedDict()
+        """Says when each project that can change without a step was read, in monotonic seconds, the oldest first."""
 
-    def on_applied(self, applied: Applied) -> None:
-        for record, _ in applied.records:
-            self._read_at.pop(record.project, None)
+    async def refresh(self) -> None:
+        """Read the projects that have changed, those that are no longer trusted, and a few that are aging."""
+        self._changed.update(self._iter_read_before(TRUSTED_SECONDS))
+        self._changed.update(islice(self._iter_read_before(REREAD_SECONDS), REREAD_PROJECTS))
+        await self.reindex_changed_projects()
 
-    async def read(self, project_ids: Collection[str]) -> dict[str, Categories]:
-        """Return the categories of existing projects, in the given order. ``@cluster`` has none."""
-        names = [name for name in project_ids if name != CLUSTER]
-        clock = self._node.clock
-        began_at = clock.monotonic()
-        for name in self._list_due_projects(names):
-            if self._read_at.get(name, -math.inf) >= began_at:
-                continue  # another request has read it meanwhile
-            project = await self._reader.read(name)
-            assert project is not None, "no project is ever deleted"
-            categories = self._categorize(project)
-            self._categories[name] = self._distinct.setdefault(categories, categories)
-            self._read_at[name] = clock.monotonic()
-            await clock.sleep(0)
-        return {name: self._categories[name] for name in names}
+    async def reindex_aging_projects(self, elapsed_seconds: float) -> None:
+        if len(self._read_at) <= REREAD_PROJECTS:
+            return  # each request reads all of them
+        share = math.ceil(len(self._read_at) * elapsed_seconds / ROUND_SECONDS)
+        self._changed.update(islice(self._read_at, share))
+        await self.reindex_changed_projects()
 
-    def _list_due_projects(self, names: Collection[str]) -> set[str]:
-        now = self._node.clock.monotonic()
-        ages = {name: now - self._read_at[name] for name in names if name in self._read_at}
-        oldest = nsmallest(REREAD_PROJECTS, ages, key=self._read_at.__getitem__)
-        due = {name for name in names if ages.get(name, TRUSTED_SECONDS) >= TRUSTED_SECONDS}
-        return due | {name for name in oldest if ages[name] >= REREAD_SECONDS}
+    def _iter_read_before(self, age_seconds: float) -> Iterator[str]:
+        before = self._clock.monotonic() - age_seconds
+        return takewhile(lambda name: self._read_at[name] <= before, self._read_at)
+
+    def count(self, only: Collection[str] | None) -> dict[str, object]:
+        """Count the projects that need a person, in all and for each reason, and the projects in each phase."""
+        need_person = 0
+        attention = dict.fromkeys(Attention, 0)
+        phases = Counter[str]()
+        for categories, names in self._iter_groups(only):
+            if categories.attention:
+                need_person += len(names)
+            for reason in categories.attention:
+                attention[reason] += len(names)
+            phases.update(dict.fromkeys(categories.phases, len(names)))
+        return {
+            "need_person": need_person,
+            "attention": {reason.value: count for reason, count in attention.items()},
+            "phases": dict(sorted(phases.items())),
+        }
+
+    def select(self, wanted: CategoryFilter, only: Collection[str] | None) -> list[str]:
+        """Return the sorted ids of the ``wanted`` projects."""
+        groups = (names for categories, names in self._iter_groups(only) if wanted.selects(categories))
+        return sorted(chain.from_iterable(groups))
+
+    def _iter_groups(self, only: Collection[str] | None) -> Iterable[_Group]:
+        """Return the groups of all projects, or else a group for each of the ``only`` ones."""
+        if only is None:
+            return self._groups.values()
+        return (_Group(group.categories, {name}) for name in only if (group := self._group_by_project.get(name)))
+
+    async def _reindex_project(self, project_id: str) -> None:
+        project = await self._reader.read(project_id)
+        assert project is not None, "no project is ever deleted"
+        categories = self._categorize(project)
+        if old := self._group_by_project.get(project_id):
+            old.names.remove(project_id)
+            if not old.names:
+                del self._groups[old.categories]
+        group = self._groups.setdefault(categories, _Group(categories, set()))
+        group.names.add(project_id)
+        self._group_by_project[project_id] = group
+        self._read_at.pop(project_id, None)
+        if can_status_change_without_step(state.as_project(project.regions)):
+            self._read_at[project_id] = self._clock.monotonic()
 
     def _categorize(self, project: state.ProjectOutline) -> Categories:
         node = self._node

@@ -16,7 +16,7 @@ from cluster.http import earlier, responses
 from cluster.http.authorisation import requires
 from cluster.http.bodies.projects import build_project_row, select_page
 from cluster.http.bodies.state import build_state_fields, encode_state_chunks, parse_projection
-from cluster.http.project_categories import CATEGORY_INDEX, count_categories, parse_category_filter
+from cluster.http.project_categories import CATEGORY_INDEX, parse_category_filter
 from cluster.http.project_status import STATUS_READER
 from cluster.http.request import (
     LINEARIZABLE,
@@ -188,10 +188,13 @@ async def get_projects(request: web.Request) -> web.Response:
     visible = node.machine.project_ids() if scope.is_all else sorted(filter(node.machine.has_project, scope.names))
     wants_counts = parse_bool_parameter(request, "counts")
     is_filtered = bool(wanted.attention or wanted.phase)
-    projects = await request.app[CATEGORY_INDEX].read(visible) if wants_counts or is_filtered else {}
-    counts = {"counts": count_categories(projects.values())} if wants_counts else {}
+    index = request.app[CATEGORY_INDEX]
+    if wants_counts or is_filtered:
+        await index.refresh()
+    only = None if scope.is_all else visible
+    counts = {"counts": index.count(only)} if wants_counts else {}
     if is_filtered:
-        visible = [name for name, categories in projects.items() if wanted.selects(categories)]
+        visible = index.select(wanted, only)
     if parse_bool_parameter(request, "only_ids"):
         ids, paging = select_page(visible, request.query.get("search", ""), after, max(1, len(visible)))
         return responses.build_ok_response(

@@ -29,6 +29,8 @@ class LazyProjectIndex(ABC):
     Read the index right after ``reindex_changed_projects``, with no await in between.
     """
 
+    _SKIPPED = frozenset({CLUSTER, DEFAULT_PROJECT})
+
     def __init__(self, machine: Machine, clock: Clock) -> None:
         self._machine = machine
         self._clock = clock
@@ -42,7 +44,7 @@ class LazyProjectIndex(ABC):
     async def reindex_changed_projects(self) -> None:
         """Update the index with everything that was applied before this call. Other requests are served in between."""
         async with self._lock:
-            for number, project_id in enumerate(sorted(self._changed - {CLUSTER, DEFAULT_PROJECT}), 1):
+            for number, project_id in enumerate(sorted(self._changed - self._SKIPPED), 1):
                 await self._reindex_changed_project(project_id)
                 if number % PROJECTS_BETWEEN_PAUSES == 0:
                     await self._clock.sleep(0)
@@ -54,10 +56,14 @@ class LazyProjectIndex(ABC):
 
     async def reindex_if_changed(self, project_id: str) -> None:
         """Update the index for one project."""
-        if project_id in self._changed and project_id not in (CLUSTER, DEFAULT_PROJECT):
+        if project_id in self._changed and project_id not in self._SKIPPED:
             async with self._lock:
                 if project_id in self._changed:
                     await self._reindex_changed_project(project_id)
+
+    async def reindex_aging_projects(self, elapsed_seconds: float) -> None:
+        """Do the share of ``elapsed_seconds`` in renewing entries that age without a step. By default, none does."""
+        return
 
     async def _reindex_changed_project(self, project_id: str) -> None:
         self._changed.remove(project_id)

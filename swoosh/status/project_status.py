@@ -72,6 +72,19 @@ def compute_project_status(
     return ProjectStatus(condition, tuple(map(waits.replace_wait_if_window_never_opens, waits.iter_wait_reasons())))
 
 
+def can_status_change_without_step(regions: ProjectRegions) -> bool:
+    """Return whether the time, a fact or a change of the cluster can change what a project waits for."""
+    if regions.lifecycle.phase == "TERMINATED":
+        return False
+    has_work = regions.tasks.queue or regions.tasks.unfinished_count or regions.council.board or _has_council(regions)
+    is_impaired = regions.recovery.phase == "RECOVERY" or regions.environment.phase == "DEGRADED"
+    return bool(has_work) or is_impaired or regions.lifecycle.phase == "BOOT"
+
+
+def _has_council(regions: ProjectRegions) -> bool:
+    return bool(regions.council.phase != "PLAN_ROLES" or regions.meta.formation or regions.meta.planned_roles)
+
+
 def does_task_affect_status(regions: ProjectRegions, task: Task | BoardTask) -> bool:
     """Return whether ``compute_project_status`` must meet this task when it iterates over the project's tasks."""
     return isinstance(task, Task) or (not task.is_finished if regions.council.board else is_counted(task))
@@ -122,7 +135,7 @@ class _ProjectWaitReasonFinder:
         if on_board := build_board_council(regions, self._registry, self._now_ms):
             yield from self._list_board_council_wait_reasons(on_board)
             return
-        has_council = regions.council.phase != "PLAN_ROLES" or regions.meta.formation or regions.meta.planned_roles
+        has_council = _has_council(regions)
         if has_council:
             yield from self._iter_life_cycle_wait_reasons()
         if regions.tasks.unfinished_count:

@@ -1,12 +1,19 @@
 """`GET /projects` counts and selects the projects that need a person, and those in a phase."""
 
+import asyncio
+
 import pytest
 
 from cluster.http import project_categories
+from cluster.http.app import build_public_app
+from cluster.http.indexing import CHECK_SECONDS, INDEX_BUILDER
+from cluster.http.project_categories import CATEGORY_INDEX, REREAD_SECONDS, TRUSTED_SECONDS
+from cluster.runtime.clock import ManualClock
+from cluster.telemetry.metrics import Metrics
 from swoosh.client import Key
 from swoosh.client.tokens import create_read_token
 from swoosh.hashing import digest
-from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
+from tests.helpers.node.unreplicated_node import CHART, KEYS, UnreplicatedNode
 
 FINDING = {"rule": "private-key", "severity": "critical", "location": "a.py:1", "value_hash": digest("secret", "x")}
 
@@ -37,17 +44,50 @@ async def test_projects_are_counted_and_filtered_as_they_change(node, ask):
     assert await list_ids(ask, "attention=paused") == ["geo"]
 
 
-async def test_unchanged_projects_are_read_again_only_a_few_at_a_time(node, ask, monkeypatch):
-    node.begins("atlas")
-    await ask.get("/projects?counts=true")
-    read = []
+@pytest.fixture
+def read(monkeypatch):
+    """The projects whose status the index has computed."""
+    names = []
     compute = project_categories.compute_project_status
-    monkeypatch.setattr(project_categories, "compute_project_status", lambda *all: read.append(all[1]) or compute(*all))
+    monkeypatch.setattr(
+        project_categories, "compute_project_status", lambda *all: names.append(all[1]) or compute(*all)
+    )
+    return names
+
+
+def build_app_with_work(*names):
+    node = UnreplicatedNode(clock=ManualClock())
+    for name in ("default", "idle", *names):
+        node.begins(name)
+    for name in names:
+        node.does(name, "TASKS_ADDED", {"tasks": [{"id": "t", "title": "T"}]})
+    return node, build_public_app(node, Metrics(CHART))
+
+
+async def test_only_projects_with_work_are_read_again_and_only_a_few_at_a_time(read, monkeypatch):
     monkeypatch.setattr(project_categories, "REREAD_PROJECTS", 1)
-    monkeypatch.setattr(project_categories, "REREAD_SECONDS", 0)
-    for _ in range(2):
-        await ask.get("/projects?counts=true")
-    assert sorted(read) == ["atlas", "default"]
+    node, app = build_app_with_work("a", "b", "c")
+    await app[CATEGORY_INDEX].refresh()
+    for seconds, expected in ((1, ""), (REREAD_SECONDS, "a"), (1, "b"), (TRUSTED_SECONDS, "abc")):
+        read.clear()
+        node.clock.advance(seconds)
+        await app[CATEGORY_INDEX].refresh()
+        assert read == list(expected)
+
+
+async def test_the_background_reads_all_projects_first_and_then_those_with_work_in_turn(read, monkeypatch):
+    monkeypatch.setattr(project_categories, "REREAD_PROJECTS", 1)
+    node, app = build_app_with_work("a", "b")
+    building = asyncio.create_task(app[INDEX_BUILDER].run())
+    await asyncio.sleep(0)
+    assert sorted(read) == ["a", "b", "default", "idle"]
+    read.clear()
+    await app[CATEGORY_INDEX].refresh()
+    for expected in ("b", "ba", "bab"):
+        node.clock.advance(CHECK_SECONDS)
+        await asyncio.sleep(0)
+        assert read == list(expected)
+    building.cancel()
 
 
 async def test_a_limited_key_counts_only_its_own_projects(serve):

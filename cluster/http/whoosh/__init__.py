@@ -7,6 +7,7 @@ requests, one module for each kind of object. Rules that the statechart's guards
 
 import asyncio
 import re
+from collections.abc import Sequence
 from weakref import WeakValueDictionary
 
 from aiohttp import web
@@ -14,8 +15,6 @@ from aiohttp import web
 from cluster.agents.forges.webhooks import WEBHOOK_READERS
 from cluster.http import health
 from cluster.http.authorisation import requires
-from cluster.http.board import PROJECTS_WITH_BOARDS
-from cluster.http.indexing import INDEX_BUILDER, IndexBuilder
 from cluster.http.whoosh import (
     agents,
     arrival,
@@ -30,7 +29,7 @@ from cluster.http.whoosh import (
     webhooks,
 )
 from cluster.http.whoosh.ingested_issues import SOURCE_INDEX
-from cluster.node.indexes import ProjectIndex
+from cluster.node.indexes import LazyProjectIndex, ProjectIndex
 from cluster.node.node import Node
 from cluster.node.source_index import TaskSourceIndex
 from cluster.node.task_index import TaskStatusIndex
@@ -38,14 +37,13 @@ from cluster.node.task_waits import TaskWaits
 from cluster.security.permissions import Permission
 
 
-def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
+def set_up_indexes_and_locks(app: web.Application, node: Node) -> Sequence[LazyProjectIndex]:
     """Store in ``app`` the indexes and locks that WHOOSH's routes use, and have ``node`` keep the indexes up to
-    date.
+    date. Return the indexes over all projects.
     """
     app[reading.PROJECT_INDEX] = ProjectIndex(node.machine, node.clock)
     app[tasks.TASK_STATUS_INDEX] = TaskStatusIndex(node.machine, node.clock)
     indexes = (app[reading.PROJECT_INDEX], app[tasks.TASK_STATUS_INDEX])
-    app[INDEX_BUILDER] = IndexBuilder(node, indexes, app[PROJECTS_WITH_BOARDS])
     waits = app[tasks.TASK_WAITS] = TaskWaits(app[tasks.TASK_STATUS_INDEX], node.clock)
     app[webhooks.ISSUE_LOCKS] = WeakValueDictionary()
     app[webhooks.TEXT_FILTER_LOCK] = asyncio.Lock()
@@ -57,6 +55,7 @@ def set_up_indexes_and_locks(app: web.Application, node: Node) -> None:
     node.on_applied += [*(each.on_applied for each in indexes), waits.on_applied]
     node.health.on_cannot_serve.append(waits.end_all)
     app.on_shutdown.append(_end_task_waits)
+    return indexes
 
 
 async def _end_task_waits(app: web.Application) -> None:
