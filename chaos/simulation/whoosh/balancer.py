@@ -27,6 +27,9 @@ BURST_SECONDS = 4.0
 """Held copies arrive at each multiple of this time."""
 HELD = "claims that arrived in a burst"
 COPIED, DELAYED, DROPPED = DISTURBANCES = ("copied requests", "delayed requests", "dropped requests")
+NAMED_LATE = "requests that named their attempt and arrived seconds late"
+NAMED_LATE_WITH_WRONG_CLOCK = "such requests from a caller or a load balancer with a wrong clock"
+NAMED_REFUSED = "requests that named an earlier attempt and were refused"
 
 
 class SimulatedBalancer:
@@ -55,6 +58,8 @@ class SimulatedBalancer:
             if disturbance != DROPPED:
                 delay = context.rng.draw_between(*DELAY_SECONDS, "delay", number)
                 context.clock.call_later(delay, partial(self._deliver_late, nodes[-1], raw))
+                self.counts[NAMED_LATE] += is_named
+                self.counts[NAMED_LATE_WITH_WRONG_CLOCK] += is_named and self._callers.has_wrong_clock
             if disturbance != COPIED:
                 await context.clock.sleep(self._callers.timeout)
                 return None
@@ -68,6 +73,7 @@ class SimulatedBalancer:
             await context.clock.sleep(context.rng.draw_between(*LATENCY, "to", number, name))
             reply = await self._ask_node(name, raw)
             if reply is not None and reply.status != HTTPStatus.SERVICE_UNAVAILABLE:
+                self.counts[NAMED_REFUSED] += is_named and reply.status == HTTPStatus.CONFLICT
                 return reply
         return None
 

@@ -13,6 +13,8 @@ CALLERS_STEP = "callers"
 SECONDS = 14.0
 FIRST_FAULT_SECONDS = 2.0
 WRONG_CLOCKS_BEHIND_MS = (0, 300, 5_000, 3_600_000)
+ANY_CLOCKS_BEHIND_MS = (-3_600_000, -5_000, 5_000, 3_600_000)
+"""Half of the callers that name their attempts have such clocks, which may also be ahead."""
 
 
 class Callers(msgspec.Struct, frozen=True):
@@ -36,6 +38,11 @@ class Callers(msgspec.Struct, frozen=True):
     names_attempts: bool = False
     """If this is true, results, failures and reviews name their attempt, and are disturbed whatever the headers."""
 
+    @property
+    def has_wrong_clock(self) -> bool:
+        """Return whether the clock of the callers or of the load balancer is wrong."""
+        return bool(self.behind_ms or self.balancer_behind_ms)
+
 
 def read_callers(plan: Plan) -> Callers:
     """Return the callers of a plan."""
@@ -46,9 +53,18 @@ def generate_plan(seed: int, nodes: int = 3) -> Plan:
     """Return the plan of a seed."""
     builder = PlanBuilder(-2_000_000 - seed, nodes)
     rng = builder.rng
-    has_wrong_clocks = rng.random() < 0.3
+    names_attempts = seed % 4 == 3
+    has_any_clocks = seed % 8 == 7
+    has_wrong_clocks = rng.random() < 0.3 or has_any_clocks
     callers = _draw_callers(builder, has_wrong_clocks=has_wrong_clocks)
-    callers = replace(callers, has_bursts=bool(callers.disturbed) and seed % 2 == 1, names_attempts=seed % 4 == 3)
+    callers = replace(callers, has_bursts=bool(callers.disturbed) and seed % 2 == 1, names_attempts=names_attempts)
+    if has_any_clocks:
+        callers = replace(
+            callers,
+            headers=CallerHeaders.WALL_TIME,
+            behind_ms=rng.choice(ANY_CLOCKS_BEHIND_MS),
+            balancer_behind_ms=rng.choice(ANY_CLOCKS_BEHIND_MS),
+        )
     builder.add_step(CALLERS_STEP, at=0.0, **msgspec.to_builtins(callers))
     faults = ["pause", "pause", "pause", "isolate", "hand_over"]
     if callers.timeout == 1.0 and callers.has_tcp_info:  # a node that dies loses the webhooks that have got a 202

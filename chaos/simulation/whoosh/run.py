@@ -29,7 +29,10 @@ from cluster.security.bearer_tokens import BearerAccessConfig
 from cluster.security.secret_files import SecretString
 from swoosh.wal import decode_wal_record
 
-EXPECTED = (balancer.ABANDONED, balancer.HELD, *balancer.DISTURBANCES)
+EXPECTED = (
+    *(balancer.ABANDONED, balancer.HELD, *balancer.DISTURBANCES),
+    *(balancer.NAMED_LATE, balancer.NAMED_LATE_WITH_WRONG_CLOCK, balancer.NAMED_REFUSED),
+)
 SECRET = SecretString("between the forge and the nodes")
 WRONG_CLOCK_SECONDS = 6.0
 """Each of three nodes may believe a wrong clock at first: that of the caller, and that of the load balancer."""
