@@ -13,6 +13,7 @@ from chaos.simulation.agents.checks import HANDED_OVER
 from chaos.simulation.agents.forge_checks import KEPT_COMMITS, REBUILT_REQUEST, STACKED
 from chaos.simulation.agents.history_checks import ANSWERED, REBUILT, TAKEN
 from chaos.simulation.agents.merge_checks import BATCH, BISECTION
+from chaos.simulation.agents.people import OLD_ANSWER, OLD_RETRY, OLD_RETRY_OF_MERGED
 from chaos.simulation.agents.planning_checks import CORRECTED, PLAN_ADDED, STOPPED_BY_SYNC
 from chaos.simulation.agents.restriction_checks import HELD_AGAIN, STOPPED_BY_HOLD, UNTRUSTED
 from chaos.simulation.agents.steering_checks import RESUMED, STOPPED_BY_BUDGET
@@ -66,6 +67,7 @@ _EXPECTED_OF_AGENTS = (
     *(REBUILT, TAKEN, ANSWERED),
     *(STACKED, REBUILT_REQUEST, KEPT_COMMITS),
     *(HELD_AGAIN, STOPPED_BY_HOLD, UNTRUSTED),
+    *(OLD_ANSWER, OLD_RETRY, OLD_RETRY_OF_MERGED),
 )
 AGENTS = SimulationVariant(
     "--agents", "agent-", agent_plan.generate_plan, forge_run.run_plan, agent_mutants.MUTANTS, _EXPECTED_OF_AGENTS

@@ -318,18 +318,19 @@ class AgentChecks:
         looks_guilty = self._world.breakdowns[claim.instance.machine] + is_suspect > 1
         if looks_guilty and (run is None or run.action not in (AgentAction.UNAVAILABLE, AgentAction.LOSE_CONNECTION)):
             return None
-        if run is not None and self._is_first_victim_of_broken_command(run):
+        if run is not None and self._looks_like_crashing_task(run):
             return None
         return "its program was never started" if run is None else f"its program did this: {run.action}"
 
-    def _is_first_victim_of_broken_command(self, run: ProgramRun) -> bool:
-        """Return whether a command that had worked has failed twice with this task, before it failed with any other.
+    def _looks_like_crashing_task(self, run: ProgramRun) -> bool:
+        """Return whether a broken command had worked, and before this run has failed twice, with no other task.
 
-        That looks just like a task that makes its agent crash, which must reach a person soon.
+        No driver can tell that from a task that makes its agent crash, which must be stuck within a minute.
         """
-        runs = (each for each in self._world.runs if each.instance is run.instance and each is not run)
-        tasks = [each.task for each in runs if each.action is run.action is AgentAction.BROKEN_COMMAND]
-        return run.instance.has_worked and tasks[:2] == [run.task] * 2
+        runs = (each for each in self._world.runs if each.instance is run.instance and each.role is run.role)
+        earlier = (each for each in runs if each.ended is not None and each.ended <= run.began)
+        tasks = [each.task for each in earlier if each.action is run.action is AgentAction.BROKEN_COMMAND]
+        return run.instance.has_worked and len(tasks) >= 2 and set(tasks) == {run.task}
 
     def _explain_unfair_lost_lease(self, name: str, number: int) -> str | None:
         """Explain why a lost lease should not have counted as a failure, or return None.

@@ -1,5 +1,6 @@
 """Simulates the people of a project: its user, and colleagues who submit many tasks at once."""
 
+from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from itertools import count
 
@@ -40,6 +41,9 @@ PERSON_KEYS = "person:"
 """The idempotency keys of the user's steps begin with this. Nobody else may sign with the user's key."""
 OLD_VIEW_TEXT = "I have looked at this long ago."
 """The user sends this answer or reason from a view that is out of date, so it must never reach the board."""
+OLD_ANSWER = "old answer that met a newer question"
+OLD_RETRY = "old retry that met a task that was stuck again"
+OLD_RETRY_OF_MERGED = "old retry that met a merged task"
 AUTHOR = "author"
 APPROVER = "approver"
 _ENDINGS = {CommitKind.BAD: BUG, CommitKind.UNTIDY: UNTIDY, CommitKind.FLAKY: FLAKY}
@@ -72,6 +76,7 @@ class Person(_StepTaker):
         self._commits = count(1)
         self.client = nodes.create_client("person", world.context.client_keys["operator"])
         self.board = Board(self.client, PROJECT)
+        self.counts: Counter[str] = Counter()
 
     # --- the board ----------------------------------------------------------------------------------------------------
 
@@ -107,6 +112,12 @@ class Person(_StepTaker):
         await self.take_step(
             self.board.answer if asks else self.board.reopen, name, OLD_VIEW_TEXT, seen=mark_task(task)
         )
+        present = self._world.board.tasks[name]
+        if asks:
+            self.counts[OLD_ANSWER] += isinstance(derive_awaiting_input_status(present), EndedWithQuestion)
+        else:
+            self.counts[OLD_RETRY] += present.state == TaskState.STUCK
+            self.counts[OLD_RETRY_OF_MERGED] += present.state == TaskState.MERGED
 
     async def change_check(self) -> None:
         """Switch between the ordinary check and the strict one."""

@@ -601,6 +601,7 @@ class AgentSimulation(Simulation):
             + self._steering_checks.counts
             + self._planning_checks.counts
             + self._history_checks.counts
+            + self._person.counts
             + Counter({"check": len(world.check_runs)})
         )
         faults = Counter(result.faults) + self._agent_faults.counts + self._actions + self._rewriter.counts
