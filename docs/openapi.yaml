@@ -6013,6 +6013,7 @@ components:
         "by": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The person's name at the forge, such as `gitea:grace`. You must check their rights there yourself."}
         "events": {"type": "object", "additionalProperties": {"type": "integer", "minimum": 0, "maximum": 253402300799999}, "maxProperties": 200, "description": "The comment with the verdict, as in `TASK_STEERED`."}
         "reason": {"type": "string", "maxLength": 4096, "description": "The person's text, which may be empty only for `approve`."}
+        "seen": {"type": "string", "minLength": 1, "maxLength": 128, "description": "The mark that `GET /board/excerpt` gave when you read the verification. The step is refused if that has changed since. Without a mark, the step acts on the present state."}
       additionalProperties: false
       examples: [{"task": "brief", "verdict": "approve", "subject": "plan:1", "by": "gitea:grace", "events": {"comment-34": 1767225600000}}]
 

@@ -49,6 +49,11 @@ def mark_task(task: BoardTask) -> str:
     return "-".join(_hash_subject(subject, values) for subject, values in _collect_task_subjects(task).items())
 
 
+def mark_subject(subject: Subject, task: BoardTask) -> str:
+    """Return the part of the mark of ``task`` that covers one ``subject``."""
+    return _hash_subject(subject, _collect_task_subjects(task)[subject])
+
+
 def mark_rules(rules: TaskRules) -> str:
     """Return the mark of a board's pause and budgets, which a change of them can send as ``seen``."""
     return "-".join(_hash_subject(subject, values) for subject, values in _collect_rule_subjects(rules).items())
@@ -56,9 +61,9 @@ def mark_rules(rules: TaskRules) -> str:
 
 def explain_changed_task(subject: Subject, seen: str, name: str, task: BoardTask) -> str | None:
     """Say what is there now, if the ``subject`` of the task ``name`` has changed since it had the mark ``seen``."""
-    if _hash_subject(subject, _collect_task_subjects(task)[subject]) in seen.split("-"):
+    if mark_subject(subject, task) in seen.split("-"):
         return None
-    return f"task {name} has changed since you saw it: {_describe_task_subject(subject, task)}. {_ADVICE}"
+    return f"task {name} has changed since you saw it: {describe_subject(subject, task)}. {_ADVICE}"
 
 
 def explain_changed_rules(subject: Subject, seen: str, rules: TaskRules) -> str | None:
@@ -110,7 +115,8 @@ def _collect_rule_subjects(rules: TaskRules) -> dict[Subject, list[object]]:
     }
 
 
-def _describe_task_subject(subject: Subject, task: BoardTask) -> str:
+def describe_subject(subject: Subject, task: BoardTask) -> str:
+    """Say in a clause what the ``subject`` of ``task`` is now."""
     if subject is Subject.REVISION:
         description = f"the description {_quote(task.text)}" if task.text else "no description"
         return f"it was edited, and now has the title {_quote(task.title)} and {description}"

@@ -1173,14 +1173,16 @@ class Board:
         *,
         by: str,
         events: Mapping[str, int],
+        seen: str | None = None,
         idem_key: str | None = None,
     ) -> Outcome:
         """Pass on the ``verdict`` that the person ``by`` has given on a brief at the forge.
 
-        It is ``approve`` or ``reject`` for the plan ``subject``, or ``unmet`` for the criterion with that id.
+        It is ``approve`` or ``reject`` for the plan ``subject``, or ``unmet`` for the criterion with that id. With
+        the mark ``seen``, the step is refused if the criteria have been changed or verified again since.
         """
         given = {"verdict": verdict, "subject": subject, "reason": reason, "by": by, "events": dict(events)}
-        return await self._propose_step("BRIEF_STEERED", idem_key, task=task, **given)
+        return await self._propose_about(Subject.VERIFICATION, seen, "BRIEF_STEERED", idem_key, task=task, **given)
 
     async def _propose_about(
         self, subject: Subject, seen: str | None, transition: str, idem_key: str | None, /, **inputs: Any

@@ -17,7 +17,7 @@ from swoosh.board_council import BoardCouncil
 from swoosh.merkle import MerkleMap
 from swoosh.state import AttemptRole, BoardTask, MergeQueue, ProjectRegions, TaskState, find_project_hold
 from swoosh.status.issue_stops import CONTINUING_STEP, is_board_followed_with_token, may_be_stopped, may_be_unchecked
-from swoosh.status.task_waits import BoardConditions, TaskWait, find_present_pools, find_task_wait, has_given_up
+from swoosh.status.task_waits import BoardConditions, TaskWait, find_present_pools, find_task_wait
 from swoosh.status.wait_reasons import SuggestedCommand, WaitReason, format_task_count
 
 BUDGET_STEP = "BUDGETS_SET"
@@ -86,7 +86,7 @@ def _has_own_circumstances(task: BoardTask) -> bool:
     """Return whether the task belongs to no group."""
     match task.state:
         case "OPEN":
-            return may_be_stopped(task) or has_given_up(task)
+            return may_be_stopped(task) or task.has_given_up
         case "CLAIMED":
             return may_be_stopped(task) or task.open_request is not None
         case "DONE":

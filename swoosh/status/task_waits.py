@@ -167,14 +167,9 @@ def _find_open_wait(name: str, task: BoardTask, board: BoardConditions) -> TaskW
     # If no worker at all is present, they may just be starting.
     if task.labels and board.workers and not _has_worker_with_labels(task.labels, board):
         return TaskWait.LABELLED_WORKER
-    if has_given_up(task) and find_recorded_brief(name, board.tasks) in board.briefs_with_unmerged_work:
+    if task.has_given_up and find_recorded_brief(name, board.tasks) in board.briefs_with_unmerged_work:
         return TaskWait.OTHER_TASKS
     return TaskWait.CLAIM
-
-
-def has_given_up(task: BoardTask) -> bool:
-    """Return whether the task's last agent has given up, because it lacked the work of other tasks."""
-    return task.wait.outcome == AttemptOutcome.BLOCKED if task.wait else False
 
 
 def may_be_merged_next(task: BoardTask) -> bool:

@@ -20,8 +20,9 @@ from cluster.agents.issues.policy.steps import (
 from cluster.agents.policy.plans.goals import NewGoal
 from cluster.common.refusals import explain_unaccepted_step, is_refused_by_hold
 from cluster.common.text import to_short_line
-from swoosh.client import Board, Invalid, Outcome, Refused, Unavailable, Unknown
+from swoosh.client import Board, Invalid, Outcome, Refused, Unavailable, Unknown, mark_task
 from swoosh.outcome import Code
+from swoosh.regions.board.brief_steering import UNMET
 from swoosh.state import ForgeKind
 
 _STEP_SPECIFIC_REFUSAL_CODES = (Code.GUARD_REJECTED, Code.INPUTS_INVALID, Code.TOO_LARGE, Code.MALFORMED)
@@ -79,6 +80,8 @@ async def _send_step(board: Board, forge: ForgeKind, facts: IssueFacts, step: Is
             goal = NewGoal.from_text(text)
             return await board.revise_brief(name, goal.title, goal.text, outside=outside)
         case JudgeBrief(verdict, subject, events, by, text):
-            return await board.steer_brief(name, verdict, subject, text, by=format_forge_user(forge, by), events=events)
+            person = format_forge_user(forge, by)
+            seen = mark_task(tasks[name]) if verdict == UNMET else None  # any other verdict names its plan
+            return await board.steer_brief(name, verdict, subject, text, by=person, events=events, seen=seen)
         case _:
             assert_never(step)

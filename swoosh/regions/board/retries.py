@@ -95,8 +95,7 @@ def task_reopenable(c: Context[HasTaskAndCommit]) -> Verdict:
         return refuse_unknown_task(sent.task)
     if sent.commit and (task.state, task.commit) != ("ACCEPTED", sent.commit):
         return refused(f"task {sent.task} is {task.state}; it is not {sent.commit} that awaits its merge")
-    has_given_up = task.wait and task.wait.outcome == "blocked"
-    if task.state in ("OPEN", "CLAIMED") and not has_given_up:
+    if task.state in ("OPEN", "CLAIMED") and not task.has_given_up:
         return refused(f"task {sent.task} is {task.state}, so there is nothing to open again")
     return passed(f"task {sent.task} was {task.state}")
 

@@ -324,6 +324,11 @@ class BoardTask(StateValue, frozen=True):
         return self.state in ("MERGED", "DROPPED") or (self.state == "ACCEPTED" and not self.commit)
 
     @property
+    def has_given_up(self) -> bool:
+        """Return whether the task's last agent has given up, because it lacked the work of other tasks."""
+        return self.wait.outcome == "blocked" if self.wait else False
+
+    @property
     def counts_against_limit(self) -> bool:
         """Return whether the task counts toward ``TASKS_MAX``, the limit on a board's unfinished tasks.
 

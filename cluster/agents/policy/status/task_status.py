@@ -378,7 +378,7 @@ def _derive_open_status(name: str, board: BoardSnapshot, workers: PresentWorkerP
             return WaitingForConflictingTask(first)
         if workers and not council and (kinds := workers.list_preferred_agent_kinds(task)):
             return ReservedForOtherAgentKinds(kinds, find_last_return_reason(task))
-    if task.wait and task.wait.outcome == AttemptOutcome.BLOCKED:
+    if task.wait and task.has_given_up:
         merges = task.wait.until_merges - scheduler.count_finished_tasks(board)
         if after or merges > 0:
             return BlockedAfterGivingUp(task.wait.reason, after, merges)

@@ -36,7 +36,6 @@ from cluster.agents.policy.views.wording import explain_wait_for_page
 from cluster.common.text import format_count_with_noun, to_short_line
 from swoosh.client.check_status import MergedCheckStatus
 from swoosh.state import PRIORITY_NORMAL, AttemptOutcome, BoardTask, RequestKind, TaskState, WaitCause
-from swoosh.status.task_waits import has_given_up
 
 TITLE_CHARS_MAX = 200
 _BADGE_CHARS_MAX = 36
@@ -251,7 +250,7 @@ def list_available_task_actions(task: BoardTask) -> list[PageActionName]:
         case _ if task.removed:
             return []
         case TaskState.OPEN:
-            retry = [PageActionName.RETRY] if has_given_up(task) else []
+            retry = [PageActionName.RETRY] if task.has_given_up else []
             return [*retry, PageActionName.EDIT, PageActionName.MESSAGE, PageActionName.STOP, PageActionName.DROP]
         case TaskState.CLAIMED:
             answer = (
