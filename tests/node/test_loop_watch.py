@@ -31,14 +31,15 @@ async def test_a_block_is_named_only_if_the_loop_has_worked(monkeypatch, cpu_sec
     process = RealProcessWatch(clock, WriteTimer(), watch)
 
     def work():
-        while not (watch._ping and watch._ping.samples):
+        watch.find_last_block()  # this drops the samples from before the job
+        while watch._ping is None or watch._ping.answered.is_set() or not watch._ping.samples:
             yield
         clock.advance(3)
         used[0] += cpu_seconds
+        return process.explain_freeze(3)
 
     with watch.watch(), capture_logs() as lines:
-        run_without_pauses(work())
-        assert process.explain_freeze(3) == cause
+        assert run_without_pauses(work()) == cause
     assert [(each["event"], each["by"]) for each in lines] == ([("blocked", JOB)] if cpu_seconds else [])
 
 
