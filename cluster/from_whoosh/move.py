@@ -69,7 +69,6 @@ class MigrationStep(NamedTuple):
     ``what`` names the item, and ``becomes`` says what it becomes there. ``request`` creates the item. If it is None, an
     operator has to add the item. ``adds`` is the task that the step adds, if any. If the item is a row of one of the
     source's lists, ``kind`` names that list. ``follows`` is the source's task whose claim or result the step copies.
-    ``is_own_issue`` says that the step adds an issue of the project's own repository, whose id no other step can take.
     """
 
     project: str
@@ -79,7 +78,6 @@ class MigrationStep(NamedTuple):
     adds: WhooshListedTask | None = None
     kind: RowKind | None = None
     follows: WhooshListedTask | None = None
-    is_own_issue: bool = False
 
     @property
     def label(self) -> str:
@@ -149,30 +147,16 @@ async def copy_missing_items(
 async def _execute_steps(
     steps: Sequence[MigrationStep], execute: Callable[[MigrationStep], Awaitable[None]], at_once: int
 ) -> None:
-    """Execute ``at_once`` steps at a time, and keep the order of those that depend on each other.
+    """Register the agents, and then execute the steps of ``at_once`` projects at a time.
 
-    Agents come first. Then each project gets its council and its first task, which may create it. The issues of its
-    own repository keep their numbers, so they are added before those of others.
+    A project's steps keep their order, because its tasks are offered to agents in the order in which they were added.
     """
     by_project: dict[str, list[MigrationStep]] = {}
-    own_issues: list[MigrationStep] = []
-    other_tasks: dict[str, list[MigrationStep]] = {}
-    with_task: set[str] = set()
     for step in steps:
-        if step.adds is None or step.project not in with_task:
-            by_project.setdefault(step.project, []).append(step)
-        elif step.is_own_issue:
-            own_issues.append(step)
-        else:
-            other_tasks.setdefault(step.project, []).append(step)
-        if step.adds is not None:
-            with_task.add(step.project)
-
+        by_project.setdefault(step.project, []).append(step)
     execute_in_order = partial(run_for_each, action=execute, at_once=1)
     await execute_in_order(by_project.pop("", ()))
     await run_for_each(by_project.values(), execute_in_order, at_once)
-    await run_for_each(own_issues, execute, at_once)
-    await run_for_each(other_tasks.values(), execute_in_order, at_once)
 
 
 async def _execute_migration_step(
@@ -322,7 +306,7 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
         elif to is not TaskDestination.BRIEF or pair.held.is_for_repository:
             body = {**place, **_build_ingest_body(task, own, numbers)}
             request = _build_post_request("/api/v1/tasks/ingest", body)
-            yield MigrationStep(pair.name, what, "a task", request, task, RowKind.TASKS, is_own_issue=is_own(task))
+            yield MigrationStep(pair.name, what, "a task", request, task, RowKind.TASKS)
         elif task.state != "DONE":
             yield MigrationStep(
                 pair.name,

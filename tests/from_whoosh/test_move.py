@@ -298,6 +298,23 @@ async def test_300_issues_are_imported_and_handed_back_whole(legacy: Legacy, tmp
 
 
 @pytest.mark.slow
+async def test_a_projects_tasks_are_imported_one_after_the_other_in_their_order(legacy: Legacy) -> None:
+    for number in range(1, 6):
+        legacy.whoosh.apply_request_with_next_fault(WhooshWriteRequest("ingest", "atlas", {"issue": issue(number)}))
+
+    @web.middleware
+    async def delay_early_issues(request: web.Request, handler: Any) -> web.StreamResponse:
+        if request.path.endswith("/ingest"):
+            await asyncio.sleep(0.02 * (5 - int((await request.json())["issue"]["number"])))
+        return await handler(request)
+
+    async with served(delay_early_issues) as other:
+        assert (await legacy.run("whoosh", "import", legacy.url, "--endpoint", other.url)).exit_code == 0
+        added = other.whoosh.records.query_rows("SELECT id FROM tasks ORDER BY rowid")
+        assert [row["id"] for row in added] == legacy.tasks
+
+
+@pytest.mark.slow
 async def test_tasks_that_share_a_number_or_a_title_are_each_imported_once(legacy: Legacy) -> None:
     issues = [issue(7), {"url": "https://git.example/other/issues/7"}, {}, {}]
     for number, each in zip("abcd", issues, strict=True):
