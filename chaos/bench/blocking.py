@@ -175,5 +175,7 @@ async def _send(http: aiohttp.ClientSession, call: Call, attempts: int = _ATTEMP
         body = await answer.read()
     if answer.status == HTTPStatus.SERVICE_UNAVAILABLE and attempts > 1:  # on a busy machine, it can miss its deadline
         await _send(http, call, attempts - 1)
+    elif answer.status == HTTPStatus.SERVICE_UNAVAILABLE:
+        print(f"{call.name} has missed its deadline {_ATTEMPTS_MAX} times, so its row lacks some of the work.")
     elif not answer.ok and not (answer.status < HTTPStatus.INTERNAL_SERVER_ERROR and call.may_be_refused):
         raise RuntimeError(f"{call.name}: {answer.status} {body[:300]!r}")
