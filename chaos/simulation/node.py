@@ -16,6 +16,7 @@ from chaos.workload.solo import the_chart
 from cluster.config import Misconfigured, NodeConfig
 from cluster.config.file import HttpSection
 from cluster.http.app import build_public_app
+from cluster.http.members import MemberReportCollector
 from cluster.http.peer_app import build_peer_app
 from cluster.http.request import ListenerLimits
 from cluster.integrity import verify
@@ -274,7 +275,9 @@ class NodeProcess(Process):
         self.node = Node(host.build_config(), context.genesis, host.build, parts, pace=pace)
         self.raft = self.node.raft
         self.node.plugins = host.build_plugins(self, peers)
-        _, self._public = await http.start_app(build_public_app(self.node, Metrics(host.build), ListenerLimits()))
+        member_reports = MemberReportCollector(self.node, peers)
+        public_app = build_public_app(self.node, Metrics(host.build), ListenerLimits(), member_reports)
+        _, self._public = await http.start_app(public_app)
         _, self._peer = await http.start_app(build_peer_app(self.node))
         host.observer.on_start(self)
         self.listening = True

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from click.testing import CliRunner, Result
@@ -28,6 +29,7 @@ def sent(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, dict[str, Any]]]:
         return the_chart()
 
     monkeypatch.setattr(rollout, "propose_cluster_wide_transition", command)
+    monkeypatch.setattr(rollout, "_wait_for_all_nodes", AsyncMock())
     monkeypatch.setattr(queries, "fetch_active_chart", in_force)
     monkeypatch.setattr(rollout, "print_outcome_and_exit_on_failure", lambda connection, outcome: None)
     return found

@@ -1,6 +1,8 @@
 """`GET /rollout`, `swoosh rollout status` and `swoosh shadow report`: one node tells what all nodes know."""
 
 import asyncio
+import math
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -9,10 +11,12 @@ from click.testing import CliRunner, Result
 
 from cluster.cli import main
 from cluster.from_whoosh.calls import WhooshCallStats
-from cluster.http.members import MemberReport
+from cluster.from_whoosh.commands import rollout
+from cluster.http.members import MemberReport, MemberReportCollector
 from cluster.network.outbound import UnreachableError
 from cluster.providers.whoosh_settings import WhooshSettings
-from tests.helpers.node.unreplicated_node import UnreplicatedNode
+from swoosh.client import Key
+from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 from tests.http.conftest import Caller, Serve
 
 URL = "http://whoosh.example"
@@ -125,6 +129,42 @@ async def test_a_bypass_is_not_shown_without_a_whoosh_to_go_to(serve: Serve) -> 
     assert (await ask.get("/rollout")).body["bypass_until_ms"]
     shown = await status(ask)
     assert "SWOOSH answers all callers" in shown.output and "Bypass" not in shown.output
+
+
+class LaggingPeers:
+    """The other nodes. n3 applies the log only after it has been asked ``questions`` times."""
+
+    def __init__(self, node: UnreplicatedNode, questions: float) -> None:
+        self.node = node
+        self.questions = questions
+
+    async def send(self, peer: str, path: str, body: object) -> tuple[int, bytes]:
+        index = self.node.machine.position.index
+        applied = index
+        if peer == "n3":
+            self.questions -= 1
+            applied = index if self.questions < 0 else index - 1
+        return 200, msgspec.msgpack.encode(MemberReport("follower", 1, index, applied))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("words", [("switch", "council", "legacy"), ("bypass",)])
+async def test_a_switch_ends_when_every_node_has_it_or_names_those_that_may_not(serve, tmp_path, monkeypatch, words):
+    node = UnreplicatedNode()
+    peers = LaggingPeers(node, questions=2)
+    monkeypatch.setattr("cluster.http.members.MemberReportCollector", partial(MemberReportCollector, peers=peers))
+    ask = await serve(node)
+    key = tmp_path / "admin.pem"
+    key.write_bytes(Key(KEYS["admin"].private).pem())
+    monkeypatch.setattr(rollout, "SWITCH_SECONDS_MAX", 60)
+    monkeypatch.setattr("cluster.http.members.CACHE_TTL_SECONDS", 0)
+    done = await run(ask, "rollout", *words, "--key", str(key))
+    assert (done.exit_code, done.stderr, peers.questions) == (0, "", -1), done.output
+
+    peers.questions = math.inf
+    monkeypatch.setattr(rollout, "SWITCH_SECONDS_MAX", 0)
+    done = await run(ask, "rollout", *words, "--key", str(key))
+    assert done.exit_code == 0 and "not confirmed by n3." in done.stderr
 
 
 async def test_the_report_comes_as_a_table_as_json_and_as_a_page(serve: Serve, tmp_path: Path) -> None:

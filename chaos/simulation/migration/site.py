@@ -127,12 +127,12 @@ class SimulatedSite:
     async def read_cluster(self, path: str) -> Any:
         return await _read_document(self._ask_cluster, path)
 
-    async def propose(self, transition: str, inputs: Mapping[str, Any]) -> str | None:
+    async def propose(self, transition: str, inputs: Mapping[str, Any]) -> Accepted | str:
         try:
             outcome = await self._clients.propose_transition("c0", transition, dict(inputs))
         except (Unavailable, Rejected) as error:
             return str(error)
-        return None if isinstance(outcome, Accepted) else str(outcome)
+        return outcome if isinstance(outcome, Accepted) else str(outcome)
 
     async def copy_data(self, *, to_whoosh: bool) -> str | None:
         """Do what `swoosh whoosh import` and `swoosh whoosh hand-back` do, without their sockets and messages."""

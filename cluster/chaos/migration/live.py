@@ -119,13 +119,13 @@ class LiveMigrationSite:
 
         return await self.cluster.wait_for(f"a response to GET {path}", read)
 
-    async def propose(self, transition: str, inputs: Mapping[str, Any]) -> str | None:
+    async def propose(self, transition: str, inputs: Mapping[str, Any]) -> Accepted | str:
         try:
             async with self.cluster.open_client("admin") as client:
                 outcome = await client.propose(transition, inputs=inputs, project=CLUSTER, on_stale="resubmit")
         except ClientError as error:
             return str(error)
-        return None if isinstance(outcome, Accepted) else str(outcome)
+        return outcome if isinstance(outcome, Accepted) else str(outcome)
 
     async def copy_data(self, *, to_whoosh: bool) -> str | None:
         leader = await self.cluster.wait_until_ready()

@@ -9,6 +9,7 @@ import msgspec
 from cluster.chaos.faults import RunAborted
 from cluster.chaos.whoosh.history import HttpCall
 from cluster.runtime.clock import Clock
+from swoosh.client import Accepted
 from swoosh.client.transport import HttpReply
 
 TAG_HEADER = "X-Chaos-Request"
@@ -56,8 +57,8 @@ class MigrationSite(Protocol):
         """Return the cluster's own response to a read, whatever the mode. Wait until a node can give it."""
         ...
 
-    async def propose(self, transition: str, inputs: Mapping[str, Any]) -> str | None:
-        """Propose a step of the rollout as an admin. Return why it was not accepted, if it was not."""
+    async def propose(self, transition: str, inputs: Mapping[str, Any]) -> Accepted | str:
+        """Propose a step of the rollout as an admin. Return the outcome, or why the step was not accepted."""
         ...
 
     async def copy_data(self, *, to_whoosh: bool) -> str | None:

@@ -19,6 +19,7 @@ from cluster.chaos.migration.callers import (
 )
 from cluster.chaos.migration.checker import JsonRows, MigrationViolation
 from cluster.chaos.migration.site import MigrationSite, Stage, call_whoosh
+from cluster.from_whoosh.switching import wait_until_members_have_applied
 
 PARTS = ("council", "ingestion", "execution")
 FIRST_BUSY_TASKS = 8
@@ -26,8 +27,6 @@ STEP_SECONDS_MAX = 120.0
 COPY_ATTEMPTS_MAX = 10
 CALM_SECONDS = 35.0
 """For 30 seconds after a node's start, the comparison skips mismatches."""
-SWITCH_SECONDS = 1.0
-"""A node that has not applied a switch yet passes a write on to WHOOSH alone, where only an import would find it."""
 PLANTING_ATTEMPTS_MAX = 3
 ROWS_PER_PAGE = 500
 ROLLOUT_PLAN = {
@@ -96,6 +95,7 @@ class MigrationStory:
         self._tell = tell
         self._callers = MigrationCallers(site, Random(seed), FIRST_BUSY_TASKS + 1)
         self._outcome = MigrationOutcome()
+        self._last_step_index = 0
 
     async def run(self) -> MigrationOutcome:
         """Migrate, and return what has happened."""
@@ -135,7 +135,7 @@ class MigrationStory:
             await self._live_through(Stage.BACK)
         await self._copy_data(to_whoosh=False)
         await self._switch("swoosh")
-        await self._site.clock.sleep(SWITCH_SECONDS)
+        await self._wait_for_all_nodes()
         async with self._callers.run():
             await self._live_through(Stage.SWOOSH_AGAIN)
 
@@ -147,16 +147,24 @@ class MigrationStory:
         for part in PARTS:
             await self._propose("FLAG_SET", {"name": f"route.{part}", "value": mode})
 
+    async def _wait_for_all_nodes(self) -> None:
+        """Wait as `swoosh rollout switch` does, but also through a fault. Other switches happen while callers work."""
+        site = self._site
+        index = self._last_step_index
+        if behind := await wait_until_members_have_applied(site.read_cluster, index, site.clock, STEP_SECONDS_MAX):
+            raise _RolloutStuckError(f"the switch does not reach {', '.join(behind)}")
+
     async def _propose(self, transition: str, inputs: Mapping[str, Any]) -> None:
         clock = self._site.clock
         deadline = clock.monotonic() + STEP_SECONDS_MAX
-        while problem := await self._site.propose(transition, inputs):
+        while isinstance(outcome := await self._site.propose(transition, inputs), str):
             rollout = await self._site.read_cluster("/rollout")
             if transition == "ROLLOUT_PLANNED" and rollout["plan"]:  # an earlier attempt was applied
                 return
             if rollout["halted"] or clock.monotonic() > deadline:
-                raise _RolloutStuckError(f"{transition} {dict(inputs)}: {problem}")
+                raise _RolloutStuckError(f"{transition} {dict(inputs)}: {outcome}")
             await clock.sleep(1.0)
+        self._last_step_index = outcome.index
 
     async def _copy_data(self, *, to_whoosh: bool) -> None:
         """Import or hand back until that succeeds. A step may be refused because a caller was quicker."""

@@ -16,8 +16,10 @@ from cluster.cli.common.queries import exit_if_statechart_is_outdated
 from cluster.cli.projects.propose import print_outcome_and_exit_on_failure, propose_cluster_wide_transition
 from cluster.from_whoosh.parts import WHOOSH_PARTS
 from cluster.from_whoosh.stop_signs import STOP_SIGN_SOURCES
+from cluster.from_whoosh.switching import wait_until_members_have_applied
+from cluster.runtime.clock import SystemClock
 from swoosh.chart import parse_strict_yaml
-from swoosh.client import ClientError, Key, Outcome
+from swoosh.client import Accepted, ClientError, Key, Outcome
 from swoosh.errors import ChartError
 from swoosh.hlc import format_timestamp
 from swoosh.regions.registry import ROUTE_MODES, RolloutPlan
@@ -26,6 +28,7 @@ from swoosh.text import replace_unprintable
 
 STATUS_COLUMNS = ("PART", "ROUTE", "COMPARED", "DIFFERENCES", "LACKS FOR A SWITCH")
 MINUTE_MS = 60_000
+SWITCH_SECONDS_MAX = 5.0
 
 
 @click.group()
@@ -166,16 +169,16 @@ def switch(connection: CommandConnection, part: str, route: str, key: Key) -> No
 
     With `legacy`, WHOOSH answers. With `shadow`, WHOOSH answers, and SWOOSH's results are compared with it. With
     `swoosh`, SWOOSH answers. `swoosh rollout status` lists the parts.
+
+    The command ends when the switch is in force on every node, or names the nodes that have not confirmed it.
     """
     for each in WHOOSH_PARTS if part == "all" else (part,):
         if part == "all" and not connection.is_json_output:
             print_message(f"Switching {each} to {route}.")
-        print_outcome_and_exit_on_failure(
-            connection,
-            run_async_command(
-                propose_cluster_wide_transition(connection, key, "FLAG_SET", {"name": f"route.{each}", "value": route})
-            ),
-        )
+        inputs = {"name": f"route.{each}", "value": route}
+        outcome = run_async_command(propose_cluster_wide_transition(connection, key, "FLAG_SET", inputs))
+        print_outcome_and_exit_on_failure(connection, outcome)
+    run_async_command(_wait_for_all_nodes(connection, key, outcome))
 
 
 @rollout.command(epilog="Example: swoosh rollout bypass --minutes 30 --key admin.pem")
@@ -199,7 +202,24 @@ def bypass(connection: CommandConnection, minutes: int, end: bool, key: Key) -> 
         inputs = {"name": "bypass", **({"value": "off"} if end else on)}
         return await _propose_rollout_step(connection, key, "FLAG_SET", inputs)
 
-    print_outcome_and_exit_on_failure(connection, run_async_command(ask()))
+    outcome = run_async_command(ask())
+    print_outcome_and_exit_on_failure(connection, outcome)
+    run_async_command(_wait_for_all_nodes(connection, key, outcome))
+
+
+async def _wait_for_all_nodes(connection: CommandConnection, key: Key, outcome: Outcome) -> None:
+    """Wait until every node routes by an accepted change. Say so if that is not known after a few seconds."""
+    assert isinstance(outcome, Accepted)
+    try:
+        async with connection.create_client(key) as client:
+            behind = await wait_until_members_have_applied(client.get, outcome.index, SystemClock(), SWITCH_SECONDS_MAX)
+    except ClientError as error:
+        behind = [f"the nodes ({error})"]
+    if behind:
+        print_message(
+            f"The change is accepted, but not confirmed by {', '.join(behind)}. A node that is cut off routes as "
+            "before until it is connected again. Afterwards, `swoosh whoosh import` fetches what only WHOOSH has got."
+        )
 
 
 def _has_no_whoosh(said: dict[str, Any]) -> bool:
