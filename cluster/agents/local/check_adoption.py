@@ -18,6 +18,7 @@ from cluster.agents.policy.attempts.permissions import has_merged_untrusted_work
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.startup import found_checks
 from cluster.agents.policy.startup.start import StartupDecision
+from cluster.agents.policy.startup.suggested_checks import SuggestedCheck
 from cluster.agents.workspace.factory import WorkspaceFactory
 from cluster.agents.workspace.repository import GitRepository
 from swoosh.client import Board
@@ -42,14 +43,16 @@ class CheckAdopter:
         commit, found = await _search_merged_work(self.trials.workspaces, rules)
         if self.start.options.rules.setup is not None:
             found = found.without_setups()
-        detected = found.detected
-        if not detected:
-            return found_checks.build_suggestion_warning(found.suggested[0]) if found.suggested else None
+        likeliest = found.likeliest_test_command
+        if likeliest is None:
+            return None
+        if isinstance(likeliest, SuggestedCheck):
+            return found_checks.build_suggestion_warning(likeliest)
         if has_merged_untrusted_work(board.tasks):
-            return found_checks.build_outsider_warning(detected[0])
-        tried = await self.trials.try_checks_on_merged_work(detected, rules, commit)
+            return found_checks.build_outsider_warning(likeliest)
+        tried = await self.trials.try_checks_on_merged_work(found.detected, rules, commit)
         if not tried.rules.check:
-            return found_checks.build_failure_warning(detected[0], tried.warnings)
+            return found_checks.build_failure_warning(likeliest, tried.warnings)
         if (await self.board.read()).rules.check:  # a person has named one during the trial
             return None
         try:
@@ -74,11 +77,11 @@ class CheckSuggester:
 
     async def look_for_check(self, board: BoardSnapshot) -> Problem | None:
         _, found = await _search_merged_work(self.workspaces, board.rules)
-        commands = found.detected or found.suggested
-        if not commands:
+        likeliest = found.likeliest_test_command
+        if likeliest is None:
             return None
         has_sandbox = self.workspaces.sandbox is not SandboxMode.OFF
-        return found_checks.build_operator_warning(commands[0], self.project, board.rules, has_sandbox=has_sandbox)
+        return found_checks.build_operator_warning(likeliest, self.project, board.rules, has_sandbox=has_sandbox)
 
 
 async def _search_merged_work(workspaces: WorkspaceFactory, rules: TaskRules) -> tuple[str, CheckCandidates]:

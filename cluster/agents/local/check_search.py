@@ -26,6 +26,13 @@ class CheckCandidates:
     detected: list[DetectedCheckCommand]
     suggested: list[SuggestedCheck]
 
+    @property
+    def likeliest_test_command(self) -> DetectedCheckCommand | SuggestedCheck | None:
+        """Return the first command that shows that the project has tests. A mere linter does not."""
+        if self.detected:
+            return self.detected[0]
+        return next((each for each in self.suggested if each.indicates_tests), None)
+
     def without_setups(self) -> CheckCandidates:
         """Return the same commands for a project whose setup command is already chosen."""
         return CheckCandidates(

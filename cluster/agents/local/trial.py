@@ -35,6 +35,7 @@ from cluster.agents.policy.startup.trial_run import (
     explain_missing_check,
     format_broken_target_warning,
     format_check_already_failing_error,
+    format_check_options,
     format_missing_programs_error,
     format_no_check_warning,
     format_suggestion_question,
@@ -141,7 +142,7 @@ class TrialRuns:
         except RepositoryError:  # there may be no commit yet; the merger looks again before it merges
             return False
         found = await self._find_candidates(commit, own)
-        return bool(found.detected or found.suggested)
+        return found.likeliest_test_command is not None
 
     async def try_checks_on_merged_work(
         self, detected: Sequence[DetectedCheckCommand], rules: TaskRules, commit: str
@@ -179,14 +180,14 @@ class TrialRuns:
             if accepted := await self._offer_suggested_checks(self.confirm, suggested, rules, commit, own):
                 return _add_left_out_test_warnings(await self._keep_rules(accepted, commit, own), suggested)
         await self._require_standard_setup(found.detected, outcome, commit, own)
-        has_tests = bool(found.detected or found.suggested)
+        has_tests = found.likeliest_test_command is not None
         if has_tests and not self.confirm:
             raise ValueError("\n".join((reason, *map(describe_suggested_check, suggested), NOT_STARTED_WITHOUT_CHECK)))
         if self.confirm and not suggested:
             self.say(reason)
         unchecked = await self._continue_without_check(rules, outcome, commit, own)
         lines = f"{format_no_check_warning(rules)}. {reason}", *map(describe_suggested_check, suggested)
-        suggestion = next((each.options for each in suggested if not each.needs_preparation), None)
+        suggestion = next((format_check_options(each) for each in suggested if not each.needs_preparation), None)
         return RulesAfterTrialRun(unchecked.rules, ("\n".join(lines), *unchecked.warnings), suggestion, has_tests)
 
     async def _find_candidates(self, commit: str, own: str) -> CheckCandidates:

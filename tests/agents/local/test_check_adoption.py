@@ -84,6 +84,15 @@ async def test_tests_that_only_a_text_for_agents_names_hold_the_merge_and_are_no
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("is_helper", [False, True])
+async def test_a_linter_that_a_text_for_agents_names_holds_no_merge(tmp_path, is_helper):
+    story, merger = await begin(tmp_path, is_helper=is_helper)
+    story.atlas.commit({"AGENTS.md": "Run `ruff check`."})
+    await merger.process_pending_work()
+    assert await story.states() == {"skeleton": "MERGED"}
+
+
+@pytest.mark.slow
 async def test_the_users_own_tests_hold_the_first_merge_until_a_commit_repairs_them(tmp_path):
     story, merger = await begin(tmp_path, "cat repaired")
     story.atlas.commit({"Makefile": f"test:\n\ttouch {tmp_path}/ran; cat repaired\n"})

@@ -181,6 +181,13 @@ async def test_a_suggested_command_runs_only_after_the_user_has_seen_it_and_agre
     assert (await start(atlas, yes)).rules.check == "sh all-tests" and (tmp_path / "ran").exists()
 
 
+async def test_a_linter_alone_does_not_keep_the_agents_from_starting(atlas):
+    atlas.git("rm", "Makefile")
+    atlas.commit({"AGENTS.md": "Run `ruff check`."})
+    started = await start(atlas)
+    assert not started.rules.check and not started.allows_untested_work
+
+
 async def test_a_failed_setup_for_an_unusual_layout_is_left_out_if_the_user_agrees(atlas, tmp_path, monkeypatch):
     script(tmp_path / "bin" / "go", "exit 1")
     monkeypatch.setenv("PATH", str(tmp_path / "bin"), prepend=os.pathsep)

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from cluster.agents.policy.ecosystems.detection import DetectedCheckCommand
 from cluster.agents.policy.startup.suggested_checks import SuggestedCheck
-from cluster.agents.policy.startup.trial_run import describe_suggested_check, format_check_options
+from cluster.agents.policy.startup.trial_run import describe_preparation, describe_suggested_check, format_check_options
 from cluster.common.text import to_short_line
 from swoosh.state import TaskRules
 from swoosh.status.problem_codes import ProblemCode
@@ -46,7 +46,10 @@ def build_operator_warning(
         return f"  swoosh propose {transition} {shlex.join(options)}"
 
     kept = {"base": rules.base, "target": rules.target, "approvals": rules.approvals, "tries": rules.tries}
-    lines = ["The helper runs nothing that it finds. An operator sets the check with:"]
+    how = "An operator sets the check with:"
+    if isinstance(found, SuggestedCheck) and (preparation := describe_preparation(found)):
+        how = f"The command is not ready. {preparation}. Then an operator sets the check with:"
+    lines = [f"The helper runs nothing that it finds. {how}"]
     if found.setup:
         lines.append(format_step("TASK_RULES_CHANGED", {"setup": found.setup}))
     lines.append(format_step("TASKS_CONFIGURED", {"check": found.command, **kept}))

@@ -52,7 +52,8 @@ class SuggestedCheck:
     """Holds a command from the file ``source`` that may run the tests, and the ``setup`` that installs packages.
 
     The packages in ``unconfirmed`` have tests, which the command is not known to run. ``missing`` lists the
-    package managers and build tools that it starts, but that are not installed.
+    package managers and build tools that it starts, but that are not installed. ``indicates_tests`` is false if
+    neither the command nor the project's files show any test, so that the command may be only a linter.
     """
 
     command: str
@@ -60,6 +61,7 @@ class SuggestedCheck:
     setup: str | None = None
     unconfirmed: tuple[str, ...] = ()
     missing: tuple[str, ...] = ()
+    indicates_tests: bool = True
 
     @property
     def needs_preparation(self) -> bool:
@@ -75,11 +77,6 @@ class SuggestedCheck:
     def has_placeholders(self) -> bool:
         """Return whether the command needs values that SWOOSH does not know, such as the variables of a CI job."""
         return _PLACEHOLDER_PATTERN.search(self.command) is not None
-
-    @property
-    def options(self) -> str:
-        """These are the options of `swoosh up` that choose this command."""
-        return shlex.join(("--check", self.command, *(("--setup", self.setup) if self.setup else ())))
 
 
 def may_name_test_commands(path: str) -> bool:
@@ -110,6 +107,7 @@ def find_suggested_checks(files: ProjectFiles, is_installed: Callable[[str], boo
             choose_setup_for_command(each, files),
             tuple(find_unconfirmed_packages(each, packages, files)),
             tuple(name for name in _list_started_tools(each) if not is_installed(name)),
+            indicates_tests=bool(packages) or _mentions(each, _TEST_WORDS),
         )
         for each, path in sources.items()
     ]

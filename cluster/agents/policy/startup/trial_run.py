@@ -50,7 +50,7 @@ def describe_unused_partial_check(found: DetectedCheckCommand) -> str:
     )
 
 
-def format_check_options(found: DetectedCheckCommand) -> str:
+def format_check_options(found: DetectedCheckCommand | SuggestedCheck) -> str:
     """Format the options of `swoosh up` that choose a command."""
     return shlex.join((*(("--setup", found.setup) if found.setup else ()), "--check", found.command))
 
@@ -86,12 +86,20 @@ def explain_missing_check(detected: Sequence[DetectedCheckCommand], failure: str
 
 def describe_suggested_check(suggested: SuggestedCheck) -> str:
     """Tell the user how to choose a command that the project's files name."""
-    advice = f"Install {format_name_list(suggested.missing)} to use it" if suggested.missing else "To use it"
-    if suggested.has_placeholders:
-        advice = "Fill in its variables, whose values are unknown"
+    advice = describe_preparation(suggested) or "To use it"
+    options = format_check_options(suggested)
+    return f"{to_short_line(suggested.source)} names a command that may run the tests. {advice}: {options}"
+
+
+def describe_preparation(suggested: SuggestedCheck) -> str | None:
+    """Say what a person must do before the command can be the check, if anything."""
     if suggested.does_more_than_test:
-        advice = "Remove what must not run on this machine"
-    return f"{to_short_line(suggested.source)} names a command that may run the tests. {advice}: {suggested.options}"
+        return "Remove what must not run on this machine"
+    if suggested.has_placeholders:
+        return "Fill in its variables, whose values are unknown"
+    if suggested.missing:
+        return f"Install {format_name_list(suggested.missing)} to use it"
+    return None
 
 
 def format_suggestion_question(suggested: SuggestedCheck) -> str:

@@ -6,8 +6,10 @@ import subprocess
 import pytest
 
 from cluster.agents.policy.ecosystems.model import ProjectFiles
+from cluster.agents.policy.startup.found_checks import build_operator_warning
 from cluster.agents.policy.startup.suggested_checks import find_suggested_checks
-from cluster.agents.policy.startup.trial_run import describe_suggested_check
+from cluster.agents.policy.startup.trial_run import describe_suggested_check, format_check_options
+from swoosh.state import TaskRules
 
 WORKFLOW = """
 jobs:
@@ -63,7 +65,31 @@ def test_commands_are_read(name, text, commands):
 
 def test_a_suggestion_comes_with_the_projects_packages():
     (found,) = suggested({"AGENTS.md": "`npm run test:unit`", "package-lock.json": "", "go.mod": ""})
-    assert found.options == "--check 'npm run test:unit' --setup 'npm ci --no-fund --no-audit --no-progress'"
+    assert (
+        format_check_options(found) == "--setup 'npm ci --no-fund --no-audit --no-progress' --check 'npm run test:unit'"
+    )
+
+
+@pytest.mark.parametrize(
+    ("files", "indicates_tests"),
+    [
+        ({"AGENTS.md": "`ruff check`", "shop.py": ""}, False),
+        ({"AGENTS.md": "`sh all-tests`"}, True),
+        ({"AGENTS.md": "`./verify`", "test_shop.py": ""}, True),
+    ],
+)
+def test_a_command_indicates_tests_by_its_words_or_by_the_projects_files(files, indicates_tests):
+    assert [each.indicates_tests for each in suggested(files)] == [indicates_tests]
+
+
+@pytest.mark.parametrize(
+    ("script", "advice"),
+    [("npm test\nnpm publish", "Remove what must not run"), ("nox -s $NAME", "Fill in its variables"), ("nox", "")],
+)
+def test_a_helper_says_what_a_command_needs_before_it_shows_the_step(script, advice):
+    warning = build_operator_warning(suggest_step(script), "atlas", TaskRules(), has_sandbox=True)
+    first_line = warning.advice.splitlines()[0]
+    assert advice in first_line and ("not ready" in first_line) == bool(advice)
 
 
 def suggest_step(script):
