@@ -3,11 +3,13 @@
 ``make test-agents`` installs them, and runs their tests in a network that has only loopback.
 """
 
+import asyncio
 import json
 import shutil
 import socket
 import sys
 from pathlib import Path
+from subprocess import DEVNULL, PIPE, STDOUT
 
 from chaos.scratch_user import TEST_TOOLS
 from tests.helpers.standins.model import Call, Model
@@ -71,6 +73,13 @@ def link_program(home: Path, name: str) -> None:
     found = sorted(TOOLS.glob(PROGRAMS[name]))
     assert found, f"{name} is not installed; `make test-agents` does that, and needs npm"
     (home / "bin" / name).symlink_to(found[0])
+
+
+async def sh(top, script):
+    process = await asyncio.create_subprocess_shell(script, cwd=top, stdin=DEVNULL, stdout=PIPE, stderr=STDOUT)
+    output = (await process.communicate())[0].decode()
+    assert process.returncode == 0, output
+    return output
 
 
 def subscribe(name, monkeypatch):

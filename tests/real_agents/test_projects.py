@@ -1,11 +1,9 @@
 """Claude Code and Codex do ordinary work in a uv and an npm project, with no option that names a command."""
 
-import asyncio
 import json
 import os
 import tempfile
 from pathlib import Path
-from subprocess import DEVNULL, PIPE, STDOUT
 from typing import NamedTuple
 
 import pytest
@@ -15,7 +13,7 @@ from chaos.scratch_user import REAL_HOME
 from tests.helpers.common.web import served
 from tests.helpers.standins.model import Script
 from tests.real_agents.package_source import package_source
-from tests.real_agents.programs import TOOLS, runs, writes
+from tests.real_agents.programs import TOOLS, runs, sh, writes
 
 pytestmark = [pytest.mark.system, pytest.mark.timeout(600)]
 
@@ -79,13 +77,6 @@ def root():
     """Codex may write to temporary folders, so a home there would hide that it cannot write its caches."""
     with tempfile.TemporaryDirectory(dir=REAL_HOME, prefix="swoosh-agents-", ignore_cleanup_errors=True) as folder:
         yield Path(folder)
-
-
-async def sh(top, script):
-    process = await asyncio.create_subprocess_shell(script, cwd=top, stdin=DEVNULL, stdout=PIPE, stderr=STDOUT)
-    output = (await process.communicate())[0].decode()
-    assert process.returncode == 0, output
-    return output
 
 
 @pytest.mark.parametrize("name", ["claude", "codex"], indirect=True)

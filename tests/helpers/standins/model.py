@@ -72,16 +72,20 @@ class Model:
         if isinstance(script, Failure):
             body, headers = api.error(script, max(script.reset - int(time.time()), 1))
             return web.json_response(body, status=script.status, headers=headers)
+        events = self.build_events(api, sent, script)
+        if request.path.endswith(":generateContent"):
+            return web.json_response(events[0])
+        lines = ((f"event: {e['type']}\n" if "type" in e else "") + f"data: {json.dumps(e)}\n\n" for e in events)
+        return web.Response(text="".join(lines), content_type="text/event-stream")
+
+    def build_events(self, api: type[Anthropic | OpenAi | Google], sent: Json, script: Script) -> list[Json]:
+        """Return the events with the next step of the conversation ``sent``."""
         step: Call | str = "A title"  # a request without tools is about something else than the task
         if sent.get("tools"):
             self.answers = [json.dumps(result) for result in api.results(sent)]
             done = len(self.answers)
             step = self._filled(script.calls[done]) if done < len(script.calls) else script.reply
-        events = api.events(step, next(self._numbers))
-        if request.path.endswith(":generateContent"):
-            return web.json_response(events[0])
-        lines = ((f"event: {e['type']}\n" if "type" in e else "") + f"data: {json.dumps(e)}\n\n" for e in events)
-        return web.Response(text="".join(lines), content_type="text/event-stream")
+        return api.events(step, next(self._numbers))
 
     def _filled(self, call: Call) -> Call:
         found = re.search(r"Work in ([^ ,]+),", "".join(self.answers))
@@ -141,7 +145,7 @@ class Anthropic:
 
 
 class OpenAi:
-    """The Responses API, for Codex."""
+    """The Responses API, for Codex, and for OpenCode with a ChatGPT login."""
 
     @staticmethod
     def results(sent: Json) -> list[Any]:
@@ -150,6 +154,7 @@ class OpenAi:
     @staticmethod
     def events(step: Call | str, number: int) -> list[Json]:
         item: Json = {"id": f"item{number}", "status": "completed"}
+        streamed: list[Json] = []
         if isinstance(step, Call):
             item |= {"type": "function_call", "call_id": f"call{number}", "name": step.name}
             item |= {"arguments": json.dumps(step.arguments)} | (
@@ -158,6 +163,10 @@ class OpenAi:
         else:
             content = [{"type": "output_text", "text": step, "annotations": []}]
             item |= {"type": "message", "role": "assistant", "content": content}
+            streamed = [
+                {"type": "response.output_item.added", "output_index": 0, "item": {**item, "content": []}},
+                {"type": "response.output_text.delta", "item_id": item["id"], "delta": step},
+            ]
         usage = {
             "input_tokens": INPUT_TOKENS,
             "input_tokens_details": {"cached_tokens": CACHED_TOKENS},
@@ -166,6 +175,7 @@ class OpenAi:
         }
         return [
             {"type": "response.created", "response": {"id": f"r{number}"}},
+            *streamed,
             {"type": "response.output_item.done", "output_index": 0, "item": item},
             {"type": "response.completed", "response": {"id": f"r{number}", "output": [item], "usage": usage}},
         ]
