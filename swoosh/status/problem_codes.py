@@ -181,6 +181,8 @@ class ProblemCode(StrEnum):
     REMOTE = "remote", Traits(Heading("Remote", "The remote cannot be used"), GRACE_PERIOD_MS, is_notice=True)
     ISSUES = "issues", Traits(Heading("Issues", "Issues are not followed"), GRACE_PERIOD_MS, is_notice=True)
     MACHINE = "machine", Traits(Heading("This machine", "This machine lacks resources"), is_notice=True)
+    SHARED_DATABASE = "shared_database", Traits(Heading("Database", "Agents would share a database"), is_notice=True)
+    """A service runs nothing, since the user has not agreed to a database that all workspaces would use."""
     NOTIFICATIONS = "notifications", Traits(is_notice=True)
     """A notification was not sent."""
     UNCOMMITTED = "uncommitted", Traits(is_notice=True)

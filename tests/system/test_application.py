@@ -109,3 +109,19 @@ async def test_a_terminal_is_asked_about_a_shared_database_before_anything_runs(
         assert await terminal.ends() == 1
     assert "--env 'DATABASE_URL=postgresql://USER:PASSWORD@127.0.0.1/{workspace}'" in shown
     assert PASSWORD not in shown and not (user.home.parent / "ran").exists()
+
+
+def test_a_service_waits_and_reports_a_shared_database_until_it_is_gone(user):
+    include_env_file(user, f"postgresql://ada:{PASSWORD}@127.0.0.1/shop")
+    ran = user.home.parent / "ran"
+    user.starts(*user.up, "--as-service", "--count=1", "--setup", f"touch {ran}")
+
+    def is_waiting():
+        notices = user.stored().get("notices", ()) if (user.top / ".git/swoosh/up.json").exists() else ()
+        return any(each["kind"] == "shared_database" for each in notices)
+
+    until("it waits", is_waiting)
+    report = user.types("report").stdout
+    assert "The service waits" in report and "--env 'DATABASE_URL=" in report and not ran.exists()
+    (user.top / ".env").write_text("")
+    until("it goes on", lambda: ran.exists() and not is_waiting())

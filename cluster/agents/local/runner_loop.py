@@ -22,6 +22,7 @@ from cluster.agents.workspace.repository import GitRepository
 from cluster.agents.workspace.sandbox.mode import require_working_sandbox
 from cluster.runtime.together import run_until_first_ends_then_cancel_in_order
 from swoosh.state import TaskRules
+from swoosh.status.problem_codes import ProblemCode
 
 
 async def serve_as_runner(
@@ -72,6 +73,8 @@ def _format_start_command(run: UpContext, start: StartupDecision) -> str:
 
 async def _try_tools(run: UpContext, start: StartupDecision) -> None:
     """Try the sandbox, the agents and the project's setup, as any other start does before it is ready."""
+    if notice := run.notices.get(ProblemCode.SHARED_DATABASE):
+        raise ValueError(f"{notice.text_with_advice}\n{notice.detail}")
     await require_working_sandbox(run.sandbox)
     if run.request.agents:
         await run.request.agents.check_readiness(run.home, run.sandbox, run.clock)

@@ -41,6 +41,7 @@ from swoosh.status.problem_codes import ProblemCode
 from swoosh.status.problems import Problem
 
 TARGET_POLL_SECONDS = 1.0
+DATABASE_POLL_SECONDS = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,9 +79,11 @@ class UpComponents:
             self._keep_awake_and_signal_start(monitor),
         ]
         if self.start.cleans_periodically:
-            parts.append(clean_periodically(home, board, self.run.clock, self.run.log.say))
+            parts.append(self._clean_periodically())
         if not self.run.remote_is_usable.is_set():
             parts.append(self._wait_for_remote())
+        if not self.run.databases_are_chosen.is_set():
+            parts.append(self._wait_for_database_choice())
         if agents:
             stopped.add_done_callback(self._announce_shutdown)
         try:
@@ -91,6 +94,7 @@ class UpComponents:
 
     async def _do_work(self, monitor: RunMonitor, deliverer: AcceptedWorkDeliverer, rules: TaskRules) -> None:
         """Run the agents and the project's drivers, until one of them ends."""
+        await self.run.databases_are_chosen.wait()
         board = self.run.board
         say = self.run.log.say
         workspaces = WorkspaceFactory(self.run.home, self.run.clock, self.run.sandbox)
@@ -153,6 +157,18 @@ class UpComponents:
         del self.run.notices[ProblemCode.REMOTE]
         self.run.remote_is_usable.set()
         await asyncio.Event().wait()
+
+    async def _wait_for_database_choice(self) -> None:
+        """Let the work begin once no shared database lacks the user's consent. Afterwards, wait until cancelled."""
+        while not self.run.databases_are_chosen.is_set():
+            await self.run.clock.sleep(DATABASE_POLL_SECONDS)
+            await self.run.look_for_database_choice()
+        self.run.log.say("The service no longer waits for a choice of database.")
+        await asyncio.Event().wait()
+
+    async def _clean_periodically(self) -> None:
+        await self.run.databases_are_chosen.wait()  # cleaning runs the teardown command
+        await clean_periodically(self.run.home, self.run.board, self.run.clock, self.run.log.say)
 
     async def _run_work_delivery(self, deliverer: AcceptedWorkDeliverer, rules: TaskRules, monitor: RunMonitor) -> None:
         await self.run.remote_is_usable.wait()
@@ -240,7 +256,8 @@ class UpComponents:
         """
         awake = [asyncio.ensure_future(keep_machine_awake(self.run.log.say_routine))] if self.run.request.agents else []
         try:
-            if awake and self.run.remote_is_usable.is_set() and not self.start.serves_as_runner:
+            can_begin = self.run.remote_is_usable.is_set() and self.run.databases_are_chosen.is_set()
+            if awake and can_begin and not self.start.serves_as_runner:
                 await monitor.agents_started.wait()
             self.run.display.started(self.run.log.path)
             await asyncio.Event().wait()

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 
 from cluster.agents.interfaces import SandboxMode
 from cluster.agents.local.brief_sync import BriefSync
+from cluster.agents.local.databases import find_database_problem
 from cluster.agents.local.forge_use import ForgeConnector
 from cluster.agents.local.monitor import RunDisplay, RunLog
 from cluster.agents.local.plan_sync import PlanSync
@@ -22,6 +23,7 @@ from cluster.agents.policy.startup.start import (
 )
 from cluster.agents.policy_board import PolicyAdoptingBoard
 from cluster.agents.workspace.factory import WorkspaceFactory
+from cluster.agents.workspace.teardown import Teardowns
 from cluster.git.errors import RepositoryError
 from cluster.local_cluster.home import RepositoryHome
 from cluster.local_cluster.nodes import LocalNodeSupervisor
@@ -73,6 +75,8 @@ class UpContext:
     unseen: UncommittedFileFinder = field(init=False)
     remote_is_usable: asyncio.Event = field(default_factory=asyncio.Event)
     tools_work: asyncio.Event = field(default_factory=asyncio.Event)
+    databases_are_chosen: asyncio.Event = field(default_factory=asyncio.Event)
+    """No command may run in a workspace before this is set."""
     _board_cache: BoardCache = field(default_factory=BoardCache, init=False)
 
     @property
@@ -96,6 +100,17 @@ class UpContext:
     def add_notice(self, code: ProblemCode, text: str) -> None:
         self.notices[code] = Problem(code, text)
         self.log.say(text)
+
+    async def look_for_database_choice(self) -> None:
+        """Report a shared database to which the user has not agreed. If there is none, let commands run."""
+        if problem := await find_database_problem(self.home):
+            if problem != self.notices.get(ProblemCode.SHARED_DATABASE):
+                self.log.say(f"{problem.detail}\n{problem.text_with_advice}")
+            self.notices[ProblemCode.SHARED_DATABASE] = problem
+            return
+        self.notices.pop(ProblemCode.SHARED_DATABASE, None)
+        await Teardowns(self.home, self.clock).retry_failed()
+        self.databases_are_chosen.set()
 
     def log_and_describe_error(self, error: Exception) -> str:
         """Log an error, and return a message about it for the user."""

@@ -193,7 +193,7 @@ async def _try_rules(run: UpContext, start: StartupDecision, rules: TaskRules) -
     """Run the setup command and the check once, and note which merged work needs no further search for tests."""
     trials = run.build_trials(start)
     needs_check = start.merges and start.finds_check_at_start and not rules.check
-    if (start.tries_rules or needs_check) and run.remote_is_usable.is_set():
+    if (start.tries_rules or needs_check) and run.remote_is_usable.is_set() and run.databases_are_chosen.is_set():
         before = await run.board.read()
         run.searched_merges = before.count_in(TaskState.MERGED)
         trials = replace(trials, has_untrusted_work=has_merged_untrusted_work(before.tasks))

@@ -81,10 +81,12 @@ class PreflightDecision:
     Attributes:
         tries_tools_later: The run starts even if its sandbox, agents or setup do not work, so that it can report why.
         requires_token_file: A forge's token must be in a file, where a service can read it.
+        waits_for_database_choice: A new shared database does not end the run, which waits and reports it instead.
     """
 
     tries_tools_later: bool
     requires_token_file: bool
+    waits_for_database_choice: bool
 
 
 def decide_preflight(mode: RunMode, *, has_joined_as_runner: bool) -> PreflightDecision:
@@ -92,6 +94,7 @@ def decide_preflight(mode: RunMode, *, has_joined_as_runner: bool) -> PreflightD
     return PreflightDecision(
         tries_tools_later=mode is RunMode.SERVICE and has_joined_as_runner,
         requires_token_file=mode is RunMode.SERVICE_SETUP,
+        waits_for_database_choice=mode is RunMode.SERVICE,
     )
 
 
