@@ -783,6 +783,8 @@ paths:
       parameters: &page
         - {$ref: "#/components/parameters/project"}
         - {name: from, in: query, schema: {type: integer, minimum: 0, default: 1}, description: First sequence number}
+        - {name: to, in: query, schema: {type: integer, minimum: 0}, description: Last sequence number}
+        - {name: search, in: query, schema: {type: string}, description: "Up to eight texts, with commas between them. Records whose JSON has none of them are left out. One request searches at most four megabytes, so a page may be empty although `next` is set"}
         - {name: skip_removed, in: query, schema: {type: boolean, default: false}, description: "If the record `from` was removed, begin with the oldest one that is kept"}
         - {$ref: "#/components/parameters/limit"}
         - {$ref: "#/components/parameters/consistency"}

@@ -9,6 +9,7 @@ remaining records for the whole history, or request the same page for ever.
 """
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from itertools import chain
 
 import msgspec
@@ -17,7 +18,7 @@ from msgspec.msgpack import Decoder
 
 from cluster.http import responses
 from cluster.http.authorisation import requires
-from cluster.http.bodies.records import build_record_page, take_page_of_records
+from cluster.http.bodies.records import build_record_page, search_records, take_page_of_records
 from cluster.http.members import MEMBER_REPORTS
 from cluster.http.request import (
     NODE_APP_KEY,
@@ -41,6 +42,7 @@ routes = web.RouteTableDef()
 REJECTIONS_CALL = PeerCall[str, list[bytes]]("/peer/rejections", None, Decoder(list[bytes]))
 DEFAULT_PAGE_SIZE = 100
 PAGE_SIZE_MAX = 1_000
+SEARCHED_TEXTS_MAX = 8
 
 
 class _StoredRefusalFields(msgspec.Struct):
@@ -78,7 +80,11 @@ async def _serve_record_page(request: web.Request, read: Callable[[str, int, int
     project = parse_project_parameter(request)
     start = max(1, parse_int_parameter(request, "from", 1))
     limit = max(1, parse_int_parameter(request, "limit", DEFAULT_PAGE_SIZE, PAGE_SIZE_MAX))
+    end = parse_int_parameter(request, "to", limits.INTEGER_MAX)
     skips_removed = parse_bool_parameter(request, "skip_removed")
+    texts = [each.encode(errors="replace") for each in request.query.get("search", "").split(",") if each]
+    if len(texts) > SEARCHED_TEXTS_MAX:
+        raise Malformed(f"search: expected at most {SEARCHED_TEXTS_MAX} texts, got {len(texts)}")
     await wait_for_requested_consistency(request)
     first = request.app[NODE_APP_KEY].store.read_first_stored_seq(project)
     if start < first and not skips_removed:
@@ -86,19 +92,30 @@ async def _serve_record_page(request: web.Request, read: Callable[[str, int, int
         to_do = f"Begin at from={first}, or add skip_removed=true. An archive may have the earlier records."
         return responses.build_refusal_response(Code.NOT_KEPT, reason, first_seq=first, help=to_do)
     start = max(start, first)
-    found, is_whole = take_page_of_records(read(project, start, limit + 1), limit)
-    page = build_record_page(project, found, start, first, is_whole=is_whole)
     scope = get_request_context(request).scope
-    if project not in scope:
-        identities = request.app[NODE_APP_KEY].machine.registry.cluster.identities.entries
-        found = [data for data in found if is_cluster_record_visible(data, scope, identities)]
-        page["records"] = list(map(msgspec.Raw, found))
+    identities = request.app[NODE_APP_KEY].machine.registry.cluster.identities.entries
+    sees_all = project in scope
+
+    def is_visible(data: bytes) -> bool:
+        return sees_all or is_cluster_record_visible(data, scope, identities)
+
+    records = read(project, start, max(0, end - start + 1))
+    if texts and sees_all:
+        found, following = search_records(records, start, partial(_contains_any, texts), limit)
+    else:  # a search would tell, by where it stops, what the hidden records contain
+        found, following = take_page_of_records(records, start, limit)
+        found = [data for data in found if is_visible(data) and (not texts or _contains_any(texts, data))]
+    page = build_record_page(project, found, following, first)
     if _accepts_ndjson(request):
         response = responses.build_ndjson_response(found)
     else:
         response = responses.build_ok_response(page | build_read_origin_fields(request))
     response.headers[responses.FIRST_SEQ_HEADER] = str(first)
     return response
+
+
+def _contains_any(texts: Iterable[bytes], data: bytes) -> bool:
+    return any(map(data.__contains__, texts))
 
 
 @routes.get("/decisions/{id}")

@@ -113,10 +113,8 @@ class StoredReads:
         if max(1, int(start)) < first and skip_removed != "true":
             raise NodesNeeded
         seq = max(int(start), first)
-        found, is_whole = records.take_page_of_records(self._store.wal(project, seq, int(limit) + 1), int(limit))
-        return msgspec.json.encode(
-            records.build_record_page(project, found, seq, first, is_whole=is_whole) | self._origin
-        )
+        found, following = records.take_page_of_records(self._store.wal(project, seq, int(limit) + 1), seq, int(limit))
+        return msgspec.json.encode(records.build_record_page(project, found, following, first) | self._origin)
 
     def _load(self, project_id: str) -> Project:
         project = self._projects.get(project_id) or self._store.project(project_id)

@@ -25,7 +25,12 @@ export function spellingsOf(principal) {
 }
 
 export function isKnownSigner(text) {
-  return Object.keys(names).some((principal) => spellingsOf(principal).includes(text));
+  return principalsOf(text).length > 0;
+}
+
+/** The registered keys that have this spelling. */
+export function principalsOf(text) {
+  return Object.keys(names).filter((principal) => spellingsOf(principal).includes(text));
 }
 
 /** A text in which each registered key is replaced by its name. */

@@ -2,11 +2,14 @@
 // the numbers of the oldest and the newest step that the node has, and what cancels the reads.
 
 import { Failed } from "./api.js";
-import { spellingsOf } from "./names.js";
+import { principalsOf, spellingsOf } from "./names.js";
 import { local, read } from "./node.js";
 
 const PAGE = 50;
-const SCANNED = 500; // records in one read, while a filter looks for its steps
+const RECORDS_MAX = 1_000; // in one response
+const SCANNED = 500; // steps that a filter searches first. While it finds too few, it takes more at once.
+const SCANNED_MAX = 32_000;
+const SEARCHED_TEXTS_MAX = 8;
 const BAD_REQUEST = 400;
 const NOT_FOUND = 404;
 const TASK_IN_REASON = /^task ([a-z0-9-]+) (?:is|was|awaits) | has task ([a-z0-9-]+)$/; // before statechart 5
@@ -19,10 +22,19 @@ export function parseFilter(query) {
   return {
     transitions: list(query.transition).map((text) => new RegExp(`^${glob(text)}$`)),
     signers: list(query.signer),
+    search: textsToSearch(list(query.transition), list(query.signer), list(query.task)),
     task: query.task?.trim(),
     sinceUs: query.since ? parseNumber(query, "since") * 1000 : null,
     afterUs: until === null ? null : (Math.floor(until / 1000) + 1) * 1e6,
   };
+}
+
+/** Texts of which each matching record has at least one. The node leaves out the other records. */
+function textsToSearch(transitions, signers, tasks) {
+  const longestPart = (glob) => glob.toUpperCase().split(/[*?]/).sort((one, other) => other.length - one.length)[0];
+  const keys = signers.flatMap((signer) => (principalsOf(signer).length > 0 ? principalsOf(signer) : signer));
+  const isUsable = (texts) => texts.length > 0 && texts.length <= SEARCHED_TEXTS_MAX && texts.every(Boolean);
+  return [tasks, transitions.map(longestPart), keys].find(isUsable)?.join(",");
 }
 
 export function parseNumber(query, name) {
@@ -46,11 +58,12 @@ function tasksOf({ logged_inputs: logged, guard_outcomes: guards, transition_nam
   return guards.flatMap((guard) => guard.reasons ?? []).flatMap((reason) => reason.match(TASK_IN_REASON)?.slice(1) ?? []);
 }
 
-/** The records with the numbers `from` to `to`. */
-export async function readSteps({ project, signal }, from, to) {
+/** The records with the numbers `from` to `to`. With `search`, the node may leave out those without such a text. */
+export async function readSteps({ project, signal }, from, to, search = null) {
   const records = [];
   for (let next = from; next !== null && next <= to; ) {
-    const page = await read("wal", { project, from: next, limit: to - next + 1, ...local() }, { signal });
+    const limit = Math.min(RECORDS_MAX, to - next + 1); // a node of 0.14.0 ignores `to` and `search`
+    const page = await read("wal", { project, from: next, to, limit, search, ...local() }, { signal });
     records.push(...page.records);
     next = page.next;
   }
@@ -88,17 +101,20 @@ export async function* findSteps(source, filter, query) {
   const isForward = Boolean(query.from);
   const start = Math.max(low, parseNumber(query, "from") ?? low);
   const stop = Math.min(high, (parseNumber(query, "before") ?? end) - 1);
-  const size = filter.transitions.length || filter.signers.length || filter.task ? SCANNED : PAGE;
+  const isFiltered = Boolean(filter.transitions.length || filter.signers.length || filter.task);
+  let size = isFiltered ? SCANNED : PAGE;
   let found = [];
   let searched = 0;
   const newestFirst = () => (isForward ? found.toReversed() : found);
   while (found.length < PAGE && start + searched <= stop) {
     const length = Math.min(size, stop - start - searched + 1);
     const from = isForward ? start + searched : stop - searched - length + 1;
-    const matching = (await readSteps(source, from, from + length - 1)).filter((record) => matches(record, filter));
+    const records = await readSteps(source, from, from + length - 1, filter.search);
+    const matching = records.filter((record) => matches(record, filter));
     found = [...found, ...(isForward ? matching : matching.reverse())].slice(0, PAGE);
     searched += length;
-    if (size === SCANNED) yield { records: newestFirst(), searched, isDone: false };
+    if (records.length < SCANNED) size = Math.min(2 * size, SCANNED_MAX);
+    if (isFiltered) yield { records: newestFirst(), searched, isDone: false };
   }
   const edge = found[PAGE - 1]?.seq;
   const oldest = isForward ? start : (edge ?? start);
