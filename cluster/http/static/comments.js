@@ -4,7 +4,8 @@
 // A comment is {commit, file, line, removed, since, quote, text}. Line 0 is the whole file. A removed line is one of the
 // older side of the diff, which is the reviewed commit `since` if the comment was written in that comparison.
 
-const PREFIX = "swoosh-comments ";
+import { COMMENTS } from "./drafts.js";
+
 const listeners = new Set();
 
 /** The unsent comments on all submissions of a task. */
@@ -47,7 +48,7 @@ export function onComments(callback) {
 }
 
 function storageKey(project, task) {
-  return PREFIX + JSON.stringify([project, task]);
+  return COMMENTS + JSON.stringify([project, task]);
 }
 
 function store(project, task, comments) {
@@ -60,4 +61,4 @@ function announce() {
   for (const callback of [...listeners]) callback();
 }
 
-addEventListener("storage", (event) => event.key?.startsWith(PREFIX) && announce());
+addEventListener("storage", (event) => event.key?.startsWith(COMMENTS) && announce());

@@ -5,11 +5,10 @@
 
 import { Failed, SignedOut, act } from "./api.js";
 import { element, render } from "./dom.js";
+import { DRAFT, ORIGIN, UNSETTLED } from "./drafts.js";
 import { withCode } from "./format.js";
 import { button, dialog, ignoreSecondClick, notice, toast } from "./ui.js";
 
-const UNSETTLED = "swoosh-unsettled-action";
-const ORIGIN = "swoosh-origin:";
 const REPEAT_MS = 600_000; // later, the same input is a new action
 const NO_ANSWER = "No answer came, so it is unknown whether this was done. Send it again: it will not be done twice.";
 
@@ -41,7 +40,7 @@ function isOutdated(failure) {
 /** The unsent text of one form, by the names of its fields. `subject` is stored with it. */
 export class Draft {
   constructor(project, task, form, subject = null) {
-    this.key = `swoosh-draft:${project}/${task ?? ""}/${form}`;
+    this.key = `${DRAFT}${project}/${task ?? ""}/${form}`;
     this.subject = subject;
   }
 
@@ -142,7 +141,7 @@ export function questionKey({ task, seen }) {
 
 /** The questions of a project to which the user has begun an answer, and has neither sent nor discarded it. */
 export function begunQuestions(project) {
-  const keys = Object.keys(localStorage).filter((key) => key.startsWith(`${ORIGIN}swoosh-draft:${project}/`));
+  const keys = Object.keys(localStorage).filter((key) => key.startsWith(`${ORIGIN}${DRAFT}${project}/`));
   return keys.sort().flatMap((key) => JSON.parse(localStorage.getItem(key)).subject ?? []);
 }
 

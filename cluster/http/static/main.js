@@ -8,6 +8,7 @@ import { showFailure } from "./banners.js";
 import * as board from "./board.js";
 import * as cluster from "./cluster.js";
 import { element, find, render } from "./dom.js";
+import { claimDrafts } from "./drafts.js";
 import { follow, followedProject } from "./feed.js";
 import { showFrame } from "./frame.js";
 import { askForToken, closeGate } from "./gate.js";
@@ -118,6 +119,7 @@ async function waitForServer() {
 takeToken();
 addEventListener("hashchange", takeToken);
 Object.assign(session, await readSession());
+claimDrafts(session);
 beginSession();
 closeGate();
 showFailure(null);

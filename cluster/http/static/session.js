@@ -2,6 +2,7 @@
 // So no view has to know what it must forget, and nothing that one key has read is left for the next.
 
 import { endRequests, forgetToken, get, keepToken, onRefusal, session, token } from "./api.js";
+import { deleteDrafts } from "./drafts.js";
 
 const REFUSAL = "swoosh-refusal";
 
@@ -22,6 +23,7 @@ export function signIn(text, storage) {
 
 export function signOut() {
   forgetToken();
+  deleteDrafts();
   history.replaceState(null, "", "#/");
   restart();
 }

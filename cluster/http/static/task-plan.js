@@ -7,6 +7,7 @@ import { hintFields, hintsIn, listIn, titleAndText } from "./actions.js";
 import { Failed, post, sleep } from "./api.js";
 import { briefSection, proposedCriteria } from "./brief.js";
 import { element } from "./dom.js";
+import { PLAN } from "./drafts.js";
 import { plural, withCode } from "./format.js";
 import { Draft, formDialog } from "./forms.js";
 import { picture } from "./graph.js";
@@ -28,7 +29,7 @@ export class Plan {
 
   constructor(page) {
     this.#page = page;
-    this.#key = `swoosh-plan:${page.project}/${page.task}`;
+    this.#key = `${PLAN}${page.project}/${page.task}`;
     const drawEditsOfOtherTab = (event) => event.key === this.#key && page.draw();
     addEventListener("storage", drawEditsOfOtherTab, { signal: this.#listening.signal });
   }
