@@ -102,7 +102,8 @@ async def get_events(request: web.Request) -> web.Response:
     merged = await node.compute(partial(request.app[HISTORY_MERGER].merge, known))
     # The histories were read for this period, so they may show only a part of an outage that reaches far beyond it.
     whole = (each for each in merged.availability.outages if period[0] < each.at_ms and each.until_ms < period[1])
-    record_reported_outages(history, whole, has_all_histories=not silent)
+    if node.chart.version != "12":  # the node may still go back to 0.14.0, which would list a kept outage twice
+        record_reported_outages(history, whole, has_all_histories=not silent)
     fields = await node.compute(partial(_describe_period, merged, excerpts, hidden, since_ms, until_ms, now_ms))
     return responses.build_ok_response({"node": history.node, "now_ms": now_ms, **fields})
 

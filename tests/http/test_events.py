@@ -9,7 +9,8 @@ from cluster.events.outages import Period
 from cluster.events.reported_outages import read_reported_outages, record_reported_outages
 from swoosh.client import Key
 from swoosh.client.tokens import create_read_token
-from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
+from tests.helpers.core.charts import released_chart
+from tests.helpers.node.unreplicated_node import CHART, KEYS, UnreplicatedNode
 
 
 def as_key(node, name):
@@ -92,6 +93,17 @@ async def test_a_node_without_a_majority_names_no_leader_and_keeps_the_outages_i
     assert now <= members["no_majority_since_ms"] <= found["no_majority_since_ms"] <= found["now_ms"]
     assert found["summary"].startswith("For the last ") and "1 outage of 41 s" in found["summary"]
     assert [each["code"] for each in found["events"]] == ["start", "outage"]
+
+
+@pytest.mark.parametrize(("chart", "kept"), [(released_chart(12), 0), (CHART, 1)], ids=["before", "after"])
+async def test_an_outage_is_kept_only_after_the_activation(node, ask, chart, kept):
+    now = node.events.now_ms
+    for term, at_ms, leaderless_ms in ((1, now - 900_000, None), (2, now - 500_000, 41_000)):
+        won = {"term": term, "at_ms": at_ms, "leaderless_ms": leaderless_ms}
+        node.events.add(Event(kind=EventKind.ELECTION, code="start", node="n1", text="t", **won))
+    node.chart = chart
+    assert "1 outage of 41 s" in (await ask.get("/members/events")).body["summary"]
+    assert len(read_reported_outages(node.events)) == kept
 
 
 async def test_a_leader_that_cannot_be_reached_is_not_said_to_lead(node, ask):
