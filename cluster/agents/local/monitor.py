@@ -113,7 +113,14 @@ class RunMonitor:
         old = self._recorded_agents.get(status.agent)
         since_ms = old.since_ms if old and old.activity is status.activity else self._now_ms
         new = LocalAgent(
-            status.agent, status.activity, since_ms, status.task, status.detail, status.reviews, status.cause
+            status.agent,
+            status.activity,
+            since_ms,
+            status.task,
+            status.detail,
+            status.reviews,
+            status.cause,
+            status.keeps_failing,
         )
         if new.is_halted:
             self._recorded_agents[new.name] = new

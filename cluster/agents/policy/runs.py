@@ -54,12 +54,13 @@ class AgentUnavailability:
     """Says why an agent cannot work now, regardless of the task.
 
     ``message`` says what happened and what the user can do. ``until_ms`` is the Unix time at which a limit resets, if
-    the agent reported one.
+    the agent reported one. ``keeps_failing`` says that its command has failed with one task after the other.
     """
 
     cause: AttemptCause
     message: str
     until_ms: int | None = None
+    keeps_failing: bool = False
 
 
 class ToolKind(Enum):

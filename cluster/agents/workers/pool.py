@@ -613,9 +613,10 @@ class PoolAgent(ABC):
         if not wait.is_same_wait_as(self.pool.announced.get(self.role)):
             self.say(f"{doing}: {wait.reason}")
         self.pool.announced[self.role] = wait
+        keeps_failing = cooldown is not None and cooldown.why.keeps_failing
         for agent in (self, *self._idle.agents):
             if wait.is_pause_or_budget or any(agent._iter_available_tasks(board)):
-                agent.update_status(AgentActivity.PAUSED, detail=detail, cause=wait.cause)
+                agent.update_status(AgentActivity.PAUSED, detail=detail, cause=wait.cause, keeps_failing=keeps_failing)
         await self._idle.wait_until_woken(self, wait.seconds)
 
     def record_run_and_decide_ending(self, task: str, began_ms: int, result: Ending | AgentUnavailability) -> Ending:
@@ -663,14 +664,27 @@ class PoolAgent(ABC):
         self.update_status(AgentActivity.STOPPED, detail=reason, cause=cause)
 
     def update_status(
-        self, activity: AgentActivity, task: str | None = None, detail: str = "", cause: AttemptCause | None = None
+        self,
+        activity: AgentActivity,
+        task: str | None = None,
+        detail: str = "",
+        cause: AttemptCause | None = None,
+        *,
+        keeps_failing: bool = False,
     ) -> None:
         """Update the agent's row in the live summary."""
         old = self._status
         since = old.since if (old.activity, old.task) == (activity, task) else self.pool.clock.monotonic()
         reviews = self.role is AttemptRole.REVIEW
         self._status = AgentStatus(
-            old.agent, activity, since, task, to_short_line(detail, STATUS_DETAIL_CHARS_MAX), reviews, cause
+            old.agent,
+            activity,
+            since,
+            task,
+            to_short_line(detail, STATUS_DETAIL_CHARS_MAX),
+            reviews,
+            cause,
+            keeps_failing,
         )
         if self.pool.observe is not None:
             self.pool.observe(self._status)

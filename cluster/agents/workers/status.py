@@ -15,6 +15,7 @@ class AgentStatus:
     ``since`` is a reading of the monotonic clock, and ``detail`` is one cleaned line.
 
     ``reviews`` says that the agent is a reviewer, and ``cause`` says why it has paused or stopped.
+    ``keeps_failing`` says that it has paused because its command has failed with one task after the other.
     """
 
     agent: str
@@ -24,3 +25,4 @@ class AgentStatus:
     detail: str = ""
     reviews: bool = False
     cause: AttemptCause | None = None
+    keeps_failing: bool = False

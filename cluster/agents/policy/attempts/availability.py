@@ -259,7 +259,7 @@ class AgentCommandAvailability:
         most = FAILED_TASKS_BEFORE_BLAMING_COMMAND + agents - 1
         if (self._has_succeeded or not self._may_quit) and self.cooldown is None and len(set(self._failures)) >= most:
             rounds = (len(self._failures) - most) // agents
-            why = AgentUnavailability(AttemptCause.UNKNOWN, COMMAND_KEEPS_FAILING_REASON)
+            why = AgentUnavailability(AttemptCause.UNKNOWN, COMMAND_KEEPS_FAILING_REASON, keeps_failing=True)
             self.cooldown = AgentCooldown(why, now_ms, now_ms + _compute_cooldown_ms(rounds), 0)
 
     def _record_latest_run(self, task: str, began_ms: int | None) -> None:

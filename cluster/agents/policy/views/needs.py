@@ -16,7 +16,6 @@ from typing import Any
 
 import msgspec
 
-from cluster.agents.policy.attempts.availability import COMMAND_KEEPS_FAILING_REASON
 from cluster.agents.policy.merging.target import DEFAULT_TARGET_BRANCH
 from cluster.agents.policy.plans.goals import format_plan_review_command, list_uncounted_tasks, map_goals_to_added_tasks
 from cluster.agents.policy.scheduling import members, scheduler
@@ -799,7 +798,7 @@ def _find_halted_agent_needs(source: BoardViewInputs) -> Iterator[NeedForPerson]
         who = to_one_line(format_name_list([each.name for each in agents], _LISTED_NAMES_MAX))
         since_ms = min(each.since_ms for each in agents)
         why, *others = dict.fromkeys(each.detail for each in agents)
-        is_lasting = cause in (AttemptCause.MACHINE, AttemptCause.BUDGET) or COMMAND_KEEPS_FAILING_REASON in why
+        is_lasting = cause in (AttemptCause.MACHINE, AttemptCause.BUDGET) or any(each.keeps_failing for each in agents)
         actions = _list_cooldown_actions(source) if agents[0].is_in_cooldown else ()
         yield _build_need(
             NeedKind("agent", f"Agent {activity}", "alert", ColourTone.DANGER, actions),

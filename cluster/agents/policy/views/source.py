@@ -44,6 +44,7 @@ class LocalAgent:
         detail: It says what the agent does, or why it has paused or stopped.
         reviews: It is true if the agent reviews submissions.
         cause: It says why the agent has paused or stopped, if that is known.
+        keeps_failing: It has paused because its command has failed with one task after the other.
     """
 
     name: str
@@ -53,6 +54,7 @@ class LocalAgent:
     detail: str = ""
     reviews: bool = False
     cause: AttemptCause | None = None
+    keeps_failing: bool = False
 
     @property
     def is_in_cooldown(self) -> bool:

@@ -289,6 +289,7 @@ def test_a_command_that_has_begun_to_fail_with_every_task_runs_less_and_less_oft
         seconds.append((until - now) // 1000)
         now = until
     assert seconds == [0, 0, 0, 20, 40, 80, 160] and not availability.cooldown.is_waiting_futile
+    assert availability.cooldown.why.keeps_failing
     availability.record_available_run("g", now, succeeded=True)
     availability.record_available_run("h", now, failed=True)
     availability.start_cooldown_if_failing_repeatedly(1, now)

@@ -453,3 +453,10 @@ def test_merged_work_that_the_check_does_not_cover_has_a_badge():
     of = source({"a": task("MERGED", findings=(Finding("not_covered", ("web/a.js",)),))}, TaskRules(check="make test"))
     badges = [(each.text, each.tone) for each in view("task", of, task="a").card.badges]
     assert ("Not covered by the check", "warning") in badges
+
+
+@pytest.mark.parametrize("keeps_failing", [True, False])
+def test_a_paused_agent_needs_a_person_only_if_its_command_keeps_failing(keeps_failing):
+    why = {"detail": "any text", "cause": AttemptCause.UNKNOWN, "keeps_failing": keeps_failing}
+    agents = [LocalAgent("cy", AgentActivity.PAUSED, NOW, **why)]
+    assert ("agent" in [need.kind for need in BoardNeedsCollector(source({}, agents=agents))]) is keeps_failing
