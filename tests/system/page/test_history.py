@@ -9,10 +9,12 @@ from playwright.async_api import expect
 
 from swoosh.client import Accepted, Draft
 from swoosh.hashing import digest
+from tests.helpers.node.council_node import CouncilNode
 from tests.helpers.node.node_page import MARKUP, BoardNode, serving
 from tests.helpers.system.page import accepted, assert_accessible
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
+TAB_STOPS_MAX = 60
 
 
 async def pause_and_resume(cluster):
@@ -117,3 +119,28 @@ async def test_steps_are_paged_and_filtered_and_a_quarantine_names_its_finding(p
         )
         await page.goto(f"{url}#/default/history?step=66")
         await expect(page.get_by_role("alert")).to_contain_text("the project has the steps 1 to 65")
+
+
+async def test_why_a_council_was_accepted_is_found_by_keyboard_on_a_phone(page, context, watch):
+    watch.expect("status of 501")
+
+    async def follow(name, shown):
+        link = page.get_by_role("link", name=name)
+        await expect(link).to_be_visible()
+        await expect(page.locator(shown)).to_be_visible()
+        assert await page.evaluate("document.documentElement.scrollWidth") == 320
+        for _ in range(TAB_STOPS_MAX):
+            await page.keyboard.press("Tab")
+            if await link.evaluate("(link) => link === document.activeElement"):
+                return await page.keyboard.press("Enter")
+        pytest.fail(f"the tab key does not reach {name}")
+
+    async with serving(CouncilNode.seated(), context) as url:
+        await page.set_viewport_size({"width": 320, "height": 700})
+        await page.goto(f"{url}#/atlas/statechart")
+        await follow("Why its council was accepted", "#chart")
+        await follow(re.compile(r"^\d+\. COUNCIL_"), "nav[aria-label=Pages]")
+        await expect(page.locator("#record")).to_contain_text("2 of 3 electors signed")
+        await expect(page.get_by_role("heading", name="History of atlas")).to_be_focused()
+        await follow("Previous step", "#step-changes .notice")
+        await expect(page.locator("#record-title")).to_contain_text("COUNCIL_ROLE_CLAIMED")

@@ -8,6 +8,7 @@ import msgspec
 import pytest
 from playwright.async_api import expect
 
+from cluster.events.event import Event, EventKind
 from swoosh import state
 from swoosh.client import Accepted, Board, Draft, Refused
 from swoosh.machine import Applied, Machine, Position
@@ -345,6 +346,38 @@ async def test_projects_that_need_a_person_are_counted_and_listed(page, context)
         await page.go_back()
         await expect(page.get_by_label("Search projects by id")).to_have_value("")
         await expect(listed).to_have_text(["atlas", "zeta"])
+
+
+async def test_a_lane_is_one_tab_stop_and_the_arrow_keys_go_through_it_by_time(page, context):
+    node = UnreplicatedNode()
+    since = node.events.now_ms - 600_000
+    for code, begin, length in (("disk_low", 1, 20), ("clock", 100, 5), ("certificate", 200, 60)):
+        times = {"at_ms": since + 1_000 * begin, "until_ms": since + 1_000 * (begin + length)}
+        node.events.add(Event(kind=EventKind.PROBLEM, code=code, node="n1", text=f"had {code}", **times))
+    async with serving(node, context) as url:
+        await page.goto(f"{url}#/cluster?since={since}&until={since + 300_000}")
+        await page.get_by_title("had disk_low").focus()
+        for key, code in (("ArrowRight", "clock"), ("ArrowRight", "certificate"), ("ArrowLeft", "clock")):
+            await page.keyboard.press(key)
+            await expect(page.get_by_title(f"had {code}")).to_be_focused()
+        await page.keyboard.press("ArrowLeft")
+        await page.keyboard.press("Tab")
+        await expect(page.locator("#events summary")).to_be_focused()
+        await page.get_by_title("had clock").press("Enter")
+        await expect(page.locator("#events li span")).to_have_text([re.compile("^had clock")])
+
+
+async def test_the_latency_is_that_of_all_members_and_ends_with_the_writes(page, context):
+    show = """async ([at, accepted]) => {
+      const idle = { id: "n1", accepted: 7, accepted_seconds: 7 };
+      const members = [idle, { id: "n2", accepted, accepted_seconds: accepted * 0.034 }, { id: "n3", accepted: null }];
+      (await import("/page/curves.js")).showTraffic({ node: "n1", traffic: { at, applied: accepted }, members });
+      return document.querySelector("#traffic figure:last-child").textContent;
+    }"""
+    async with serving(BoardNode.with_tasks(0), context) as url:
+        await page.goto(f"{url}#/default/history")  # no other samples arrive in this view
+        shown = [await page.evaluate(show, sample) for sample in enumerate((0, 10, 20, 20, 20, 20))]
+    assert shown == [f"{each} ms to accept one" for each in ("–", 34, 34, 34, 34, "–")]
 
 
 async def test_a_list_that_could_not_be_read_is_not_called_empty(page, context, watch):

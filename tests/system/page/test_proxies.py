@@ -22,7 +22,8 @@ SIGNED_OUT = {
 class Proxy:
     """Serves a node below /swoosh. While `own_response` is set, it answers every request itself."""
 
-    def __init__(self, session):
+    def __init__(self, node, session):
+        self.node = node
         self.session = session
         self.own_response = None
         self.url = ""
@@ -39,8 +40,9 @@ class Proxy:
 
 @pytest_asyncio.fixture(loop_scope="module")
 async def proxy(context):
-    async with serving(BoardNode.with_tasks(2), context) as node, aiohttp.ClientSession(node) as session:
-        made = Proxy(session)
+    node = BoardNode.with_tasks(2)
+    async with serving(node, context) as url, aiohttp.ClientSession(url) as session:
+        made = Proxy(node, session)
         async with RawTestServer(made.respond) as server:
             server.runner.server._kwargs["max_field_size"] = 65_536
             made.url = str(server.make_url("/swoosh"))
@@ -58,6 +60,25 @@ async def test_the_page_works_below_a_path_without_its_final_slash_and_with_larg
     await context.add_cookies([{"name": f"sso_{n}", "value": "a" * 3_900, "url": proxy.url} for n in range(8)])
     page = await open_board(context, proxy)
     assert page.url == f"{proxy.url}/#/default"
+
+
+async def test_the_views_for_operators_work_below_a_path(context, proxy):
+    proxy.node.does("atlas", "CONTROL_PAUSED", {"reason": "so"})
+    page = await context.new_page()
+    addresses = []
+    page.on("request", lambda request: addresses.append(request.url))
+    await page.goto(f"{proxy.url}/#/cluster")
+    await expect(page.locator("#lanes .axis")).to_be_visible()
+    await page.get_by_role("link", name="1 paused").press("Enter")
+    await expect(page.locator("#projects li a")).to_have_text(["atlas"])
+    await page.locator("#projects li a").press("Enter")
+    await page.get_by_role("link", name="Who paused it").press("Enter")
+    await page.locator(".history li a").press("Enter")
+    await expect(page.locator("#record")).to_contain_text("authorised holds")
+    await expect(page.locator("#step-changes")).to_contain_text("this node keeps no earlier states")
+    assert page.url.startswith(f"{proxy.url}/#/atlas/history?")
+    assert [each for each in addresses if not each.startswith(f"{proxy.url}/")] == []
+    await page.close()
 
 
 @pytest.mark.parametrize("response", SIGNED_OUT.values(), ids=SIGNED_OUT)
