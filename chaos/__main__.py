@@ -134,7 +134,7 @@ async def _take_screenshots(options: Options, directory: Path) -> RunVerdict:
 async def _measure_page_speed(options: Options, directory: Path) -> RunVerdict:
     from chaos.bench import page_speed  # it needs Playwright
 
-    return await page_speed.run_benchmark(options.rounds, directory)
+    return await page_speed.run_benchmark(options.only, options.rounds, directory, options.clusters or directory)
 
 
 async def _judge_kept_run(options: Options, directory: Path) -> RunVerdict:
@@ -324,6 +324,8 @@ def _build_parser() -> argparse.ArgumentParser:
     option("--pairs", type=parse_count, default=90, help="pairs of turns of the SDK's and bare requests")
     option("--release", default=LAST_RELEASE, help="the commit with which the CPU time is compared")
     option = add_scenario("browser", _measure_page_speed, "how soon does the page show a change, or something large?")
+    option("--only", choices=("board", "operators"), help="measure only the board's or the operators' views")
+    option("--clusters", type=Path, help="keep the filled clusters in this directory, and use those that are there")
     option("--rounds", type=parse_count, default=5, help="the medians of so many rounds are reported")
     option = add_scenario(
         "pages", lambda o, d: pages.run_benchmark(o.pages, o.rounds, o.seconds, d), "what do open pages cost?"

@@ -98,10 +98,15 @@ async def add_projects_and_tasks(client: Client, sizes: Sizes) -> None:
     """Fill the existing project ``BOARD``, and create the other projects."""
     for numbers in batched(range(sizes.tasks), _TASKS_PER_STEP, strict=False):
         _require_accepted([await Board(client, BOARD).add(map(_describe_task, numbers))])
+    await add_projects(client, sizes.projects, sizes.councils)
+
+
+async def add_projects(client: Client, count: int, forming: int) -> None:
+    """Create ``count`` projects, of which ``forming`` are forming a council."""
     formation = {"optional_roles": [], "until_ms": round(time.time() * 1_000) + _YEAR_MS}
-    councils = (f"council-{number}" for number in range(sizes.councils))
+    councils = (f"council-{number}" for number in range(forming))
     await create_projects(client, councils, {"planned_roles": ["lead", "backend"], "formation": formation})
-    await create_projects(client, (f"project-{number}" for number in range(sizes.projects - sizes.councils)), {})
+    await create_projects(client, (f"project-{number}" for number in range(count - forming)), {})
 
 
 def _describe_task(number: int) -> dict[str, Any]:

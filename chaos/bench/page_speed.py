@@ -2,6 +2,7 @@
 
 A large and a tiny project each have a real `swoosh up`, and Chromium visits them in turns. A time ends when the browser
 has drawn the frame that shows the text. The run fails if the median of a large case misses its goal.
+operator_views.py has the rows for a node's own page.
 """
 
 import asyncio
@@ -14,11 +15,12 @@ from pathlib import Path
 from statistics import median
 
 import msgspec
-from playwright.async_api import Browser, Page, async_playwright
+from playwright.async_api import Browser, async_playwright
 
+from chaos.bench import operator_views
 from chaos.bench.agents_project import PATIENCE_SECONDS, Project, task
-from chaos.demo.screenshots import HEIGHT, WIDTH
-from chaos.live.browser import launch
+from chaos.bench.drawing import Row, measure_first_screen, open_tab, wait_until_drawn
+from chaos.live.browser import CHROMIUM, HEADLESS_SHELL, launch
 from chaos.live.tools import git, require
 from chaos.output import append
 from cluster.agents.git.branches import format_task_branch_name
@@ -40,14 +42,6 @@ CLAIMED = "claimed"
 TALKING = "talking"
 _TALK = f'while echo "printed at $(date +%s%3N)."; do sleep {PAUSE_SECONDS}; done'
 _TIMES_SHOWN = r"document.querySelector('[role=log]').textContent.match(/(?<=printed at )\d+/g)"
-_WHEN_DRAWN = """async ([selector, pattern, patience]) => {
-  const frame = () => new Promise(requestAnimationFrame);
-  for (const due = Date.now() + patience; Date.now() < due; await frame()) {
-    const found = [...document.querySelectorAll(selector)].map((each) => each.textContent.match(pattern)).find(Boolean);
-    if (found) return frame().then(() => [Date.now(), found[0], performance.timeOrigin]);
-  }
-  throw new Error(`${selector} has not shown ${pattern}`);
-}"""
 
 
 @dataclass(frozen=True)
@@ -62,29 +56,6 @@ class Size:
 
 LARGE = Size(tasks=10_000, lines=5_000, files=250, transcript_bytes=50_000_000)
 TINY = Size(tasks=20, lines=10, files=2, transcript_bytes=5_000)
-
-
-class Row(msgspec.Struct, frozen=True):
-    """Seconds in the large project, and for the same view of the tiny one."""
-
-    title: str
-    goal: float
-    large: list[float]
-    tiny: list[float]
-
-    @property
-    def holds(self) -> bool:
-        """Return whether the large project reaches the goal."""
-        return median(self.large) <= self.goal
-
-
-@dataclass(frozen=True)
-class Drawn:
-    """A text on the screen. Both times are seconds since 1970."""
-
-    text: str
-    at: float
-    navigated_at: float
 
 
 class PageBenchmark:
@@ -127,31 +98,22 @@ class PageBenchmark:
         if not isinstance(outcome, Accepted):
             raise self._project.trouble(f"the board has not taken a step: {outcome}")
 
-    @asynccontextmanager
-    async def _open_tab(self, route: str) -> AsyncIterator[Page]:
-        """A tab in a new browser profile, which has nothing cached and no open connection."""
-        url = build_page_url(
-            read_stored_port(self._home) or 0, load_or_create_token(self._home), f"/{self._board.project}{route}"
-        )
-        async with await self._browser.new_context(viewport={"width": WIDTH, "height": HEIGHT}) as context:
-            page = await context.new_page()
-            await page.goto(url, wait_until="commit")
-            yield page
+    def _build_url(self, route: str) -> str:
+        port = read_stored_port(self._home) or 0
+        return build_page_url(port, load_or_create_token(self._home), f"/{self._board.project}{route}")
 
     async def first_screen(self, route: str, selector: str, pattern: str) -> float:
         """Seconds from the start of a navigation until an element shows a text."""
-        async with self._open_tab(route) as page:
-            drawn = await _wait_until_drawn(page, selector, pattern)
-        return drawn.at - drawn.navigated_at
+        return await measure_first_screen(self._browser, self._build_url(route), selector, pattern)
 
     async def steps(self, count: int) -> list[float]:
         """Return, for each of some steps, the seconds from sending it until the board shows it."""
         seconds = []
-        async with self._open_tab("") as page:
-            await _wait_until_drawn(page, ".board-card", CLAIMED)
+        async with open_tab(self._browser, self._build_url("")) as page:
+            await wait_until_drawn(page, ".board-card", CLAIMED)
             for number in range(count):
                 await asyncio.sleep(PAUSE_SECONDS)
-                shown = asyncio.create_task(_wait_until_drawn(page, ".board-card", note := f"Step {number} is taken"))
+                shown = asyncio.create_task(wait_until_drawn(page, ".board-card", note := f"Step {number} is taken"))
                 sent_at = time.time()
                 self._require_accepted(await self._board.renew(CLAIMED, seconds=PATIENCE_SECONDS, note=note))
                 seconds.append((await shown).at - sent_at)
@@ -161,20 +123,15 @@ class PageBenchmark:
         """Start an agent that prints the time again and again. For each line, the seconds until the page shows it."""
         await self._project.add([task(TALKING)])
         agent = self._project.agents(1, _TALK)
-        async with self._open_tab(f"/tasks/{TALKING}/attempts") as page:
-            await _wait_until_drawn(page, "[role=log]", "printed at")
+        async with open_tab(self._browser, self._build_url(f"/tasks/{TALKING}/attempts")) as page:
+            await wait_until_drawn(page, "[role=log]", "printed at")
             seconds = []
             for _ in range(count):
                 seen = "|".join(f"printed at {each}" for each in await page.evaluate(_TIMES_SHOWN))
-                drawn = await _wait_until_drawn(page, "[role=log]", rf"(?!{seen})printed at \d+")
+                drawn = await wait_until_drawn(page, "[role=log]", rf"(?!{seen})printed at \d+")
                 seconds.append(drawn.at - int(drawn.text.split()[-1]) / 1000)
         agent.stop()
         return seconds
-
-
-async def _wait_until_drawn(page: Page, selector: str, pattern: str) -> Drawn:
-    at_ms, text, navigated_ms = await page.evaluate(_WHEN_DRAWN, [selector, pattern, 60_000])
-    return Drawn(text, at_ms / 1000, navigated_ms / 1000)
 
 
 def _generate_code(name: str, lines: int) -> str:
@@ -233,19 +190,28 @@ async def _measure_rows(large: PageBenchmark, tiny: PageBenchmark, rounds: int, 
     return rows
 
 
-async def run_benchmark(rounds: int, directory: Path) -> RunVerdict:
-    """Measure, and print the table."""
-    require("chromium")
-    teller = ProgressPrinter()
-    began = time.monotonic()
+async def _measure_board(browser: Browser, rounds: int, directory: Path, teller: ProgressPrinter) -> list[Row]:
     teller.print_progress("filling the projects")
     async with (
-        async_playwright() as playwright,
-        await launch(playwright) as browser,
         _serve_page(directory / "large", LARGE, rounds, browser) as large,
         _serve_page(directory / "tiny", TINY, rounds, browser) as tiny,
     ):
-        rows = await _measure_rows(large, tiny, rounds, teller)
+        return await _measure_rows(large, tiny, rounds, teller)
+
+
+async def run_benchmark(only: str | None, rounds: int, directory: Path, clusters: Path) -> RunVerdict:
+    """Measure, and print the table. The filled clusters for the operators' views are kept in ``clusters``."""
+    require("chromium")
+    teller = ProgressPrinter()
+    began = time.monotonic()
+    rows = []
+    async with async_playwright() as playwright:
+        if only != "operators":
+            async with await launch(playwright) as browser:
+                rows += await _measure_board(browser, rounds, directory, teller)
+        if only != "board":
+            async with await launch(playwright, HEADLESS_SHELL or CHROMIUM) as browser:
+                rows += await operator_views.measure_views(browser, rounds, clusters, teller)
     seconds = round(time.monotonic() - began)
     append("browser", {"rows": rows, "seconds": seconds})
     print("", *report(rows), "", f"This took {seconds} s on {os.cpu_count()} cores.", sep="\n")
@@ -254,7 +220,7 @@ async def run_benchmark(rounds: int, directory: Path) -> RunVerdict:
 
 def report(rows: Sequence[Row]) -> list[str]:
     """Return the lines of a Markdown table."""
-    lines = ["| seconds | median | slowest | tiny project | goal | reached |", "|---|--:|--:|--:|--:|---|"]
+    lines = ["| seconds | median | slowest | tiny case | goal | reached |", "|---|--:|--:|--:|--:|---|"]
     for row in rows:
         figures = (f"{each:.2f}" for each in (median(row.large), max(row.large), median(row.tiny)))
         lines.append(f"| {' | '.join((row.title, *figures, f'{row.goal:g}', 'yes' if row.holds else 'NO'))} |")
