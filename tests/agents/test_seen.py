@@ -12,13 +12,16 @@ from cluster.agents.actions import goals, messages, project, tasks, verdicts
 from cluster.agents.actions.base import ActionError, ActionSender, BoardAction, ForgeOrigin, require_step_accepted
 from cluster.agents.actions.council import CouncilVerdict, RecordCouncilVerdicts
 from cluster.agents.actions.relaying import relay_steering_action
+from cluster.agents.issues.policy.facts import IssueFacts
+from cluster.agents.issues.policy.steps import JudgeBrief
+from cluster.agents.issues.proposer import propose_issue_step
 from cluster.agents.page.actions import ACTIONS_BY_NAME
 from cluster.agents.revert.reverter import TaskReverter
 from cluster.cli.agents.council_tasks import fetch_council_tasks
 from cluster.runtime.randomness import SystemEntropy
 from swoosh.client import Accepted, Board, Client, Key, mark_rules, mark_task
 from swoosh.outcome import Accepted as Applied
-from swoosh.state import BoardTask, SteeringAction
+from swoosh.state import BoardTask, ForgeKind, SteeringAction
 from tests.helpers.agents.worker_world import World, sdk
 from tests.helpers.core.board_council import SoloCouncil
 from tests.helpers.core.charts import released_chart
@@ -116,6 +119,13 @@ def comment(action):
     return act
 
 
+async def object_at_forge(view):
+    facts = IssueFacts(None, TASK, Mock(tasks={TASK: view.task}), Mock())
+    objection = JudgeBrief("unmet", "reads", {"comment-1": 1}, "grace", "It does not.")
+    if why := await propose_issue_step(view.board, ForgeKind.GITEA, facts, objection):
+        raise ActionError(why)
+
+
 async def review_as_agent(view):
     require_step_accepted(await view.reviewer.judge(TASK, WORK, "approve", seen=view.seen))
 
@@ -198,6 +208,14 @@ TABLE = [
     Row("answer at a forge", comment(SteeringAction.ANSWER), ask(README), MESSAGE, NEXT_QUESTION, DELETE),
     Row("answer at a forge", comment(SteeringAction.ANSWER), CLAIM + request(README), HEARTBEAT, request(DELETE)),
     Row("retry at a forge", comment(SteeringAction.RETRY), STOP, MESSAGE, RETRY + ask(DELETE), DELETE),
+    Row("retry at a forge", comment(SteeringAction.RETRY), STOP, PRIORITY, RETRY + STOP, "now stuck"),
+    Row(
+        "unmet at a forge",
+        object_at_forge,
+        *(plan_and_verify(1, "a" * 40), OTHER_CRITERION),
+        OTHER_CRITERION + plan_and_verify(2, "b" * 40, "logs"),
+        "b" * 40,
+    ),
 ]
 ACTIONS = {**ACTIONS_BY_NAME, "release": tasks.ReleaseTaskAction}
 
@@ -208,7 +226,7 @@ class Project:
     def __init__(self, row, version=None):
         self.world = World()
         self.world.busy = False
-        if row.name == "unmet":
+        if "unmet" in row.name:
             self.world.solo = SoloCouncil().solo
             self.take(step("op", "BRIEF_ADDED", title="Parse it."))
         else:

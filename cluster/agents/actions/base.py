@@ -152,7 +152,9 @@ class ActionOnSubject(BoardAction, frozen=True, kw_only=True):
 def require_same_attempt(seen: str | None, name: str, task: BoardTask) -> None:
     """Raise ``ActionNotAccepted`` if the task's attempt or state has changed since it had the mark ``seen``.
 
-    This is for an action whose first step is not the one on that task, so that its guard would come too late.
+    This is for an action whose first step is not the one on that task, so that its guard would come too late. It also
+    serves a follow-up and a revert, which have no step on that task. They name the merge commit that was read here, so
+    a later change of the task cannot redirect them, and no guard is needed.
     """
     if seen is not None and (change := explain_changed_task(Subject.ATTEMPT, seen, name, task)):
         raise ActionNotAccepted(build_changed_subject_refusal(change))

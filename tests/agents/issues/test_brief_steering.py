@@ -172,6 +172,35 @@ def test_with_several_questions_or_stuck_tasks_a_comment_names_its_task(site):
     assert (site.tasks["a"].state, site.tasks["b"].reasons[-1]) == ("STUCK", "Go slowly")
 
 
+@slow
+def test_a_late_retry_reaches_no_task_that_its_author_could_not_see_as_stuck(site):
+    site.open()
+    site.follow()
+    site.plan("a", "b", after=[])
+    site.accept_plan()
+    site.does("op", "TASK_STOPPED", None, task="a", reason="Wait")
+    site.wait(15)
+    site.forge.comment("grace", 1, "/swoosh retry")
+    site.does("op", "TASK_REOPENED", None, task="a", reason="Go on")
+    site.does("op", "TASK_STOPPED", None, task="b", reason="It deletes data")
+    site.wait(30)
+    (reply,) = site.comments("reply")
+    assert site.tasks["b"].state == "STUCK" and "It deletes data" in reply
+
+
+@slow
+def test_an_objection_from_before_a_verification_was_shown_only_gets_a_reply(site):
+    site.open()
+    site.follow()
+    site.plan()
+    site.accept_plan()
+    site.verify()
+    assert "were last verified at" in site.write("/swoosh unmet out It is empty")
+    assert not site.goal.brief.unmet
+    site.write("/swoosh unmet out It is empty")
+    assert site.goal.brief.unmet == ["out"]
+
+
 # --- telling people once ----------------------------------------------------------------------------------------------
 
 

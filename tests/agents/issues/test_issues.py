@@ -418,6 +418,23 @@ def test_a_retry_opens_only_a_task_that_is_stuck_when_it_is_read(followed):
     assert (followed.task().state, followed.task().reasons[-1], messages(followed)) == ("OPEN", "with maps", [])
 
 
+def test_a_late_retry_leaves_a_task_that_is_stuck_again(followed):
+    followed.does("op", "TASK_STOPPED", reason="Wait")
+    followed.wait(15)
+    followed.kill()
+    followed.forge.comment("grace", 1, "/swoosh retry")
+    followed.does("op", "TASK_REOPENED", reason="Go on")
+    followed.claim()
+    followed.does("op", "TASK_STOPPED", reason="It deletes data")
+    followed.start()
+    followed.wait(30)
+    (reply,) = followed.comments("reply")
+    assert followed.task().state == "STUCK" and "It deletes data" in reply
+    followed.forge.comment("grace", 1, "/swoosh retry")
+    followed.wait(30)
+    assert followed.task().state == "OPEN"
+
+
 @pytest.mark.slow
 def test_the_newest_earlier_comments_are_passed_on_as_the_log_accepts_them(site):
     site.labelled()

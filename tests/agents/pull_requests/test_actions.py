@@ -33,6 +33,7 @@ def test_a_rejection_a_message_an_answer_and_a_retry_arrive_without_their_secret
         assert team.task("parser").answers[-1].answer == KEPT
 
         sure(await team.operator.stop("parser", "wait"))
+        await team.until(lambda: "No agent works on this" in team.forge.comments(number)[-1][1])
         team.forge.comment("grace", number, f"/swoosh retry Again. {TEXT}")
         await team.until_state("parser", "OPEN")
         assert f"Again. {KEPT}" in team.task("parser").reasons[-1]

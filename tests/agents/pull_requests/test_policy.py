@@ -196,6 +196,21 @@ def test_a_stuck_task_says_so_once_and_is_retried_by_a_command():
     assert kind_of(decide_pull_action(task("CLAIMED"), RULE, request(says("/swoosh retry")))) == "nothing"
 
 
+@pytest.mark.parametrize("state", ["open", "closed"])
+@pytest.mark.parametrize("reply_ms", [2, 3])
+def test_a_retry_from_before_the_task_was_stuck_again_only_gets_a_reply(state, reply_ms):
+    earlier = says(add_comment_marker(*description.build_stuck_task_notice(task("STUCK", since_ms=1))), "bot")
+    stuck = task("STUCK", state, reasons=("it deletes data",), since_ms=2)
+    comments = [earlier, says("/swoosh retry", at_ms=2)]
+    reply = decide_pull_action(stuck, RULE, request(*comments, state=state))
+    assert "has no effect" in reply.text and "it deletes data" in reply.text
+    comments.append(replace(says(add_comment_marker(reply.marker, reply.text), "bot", reply_ms), id="reply"))
+    assert kind_of(decide_pull_action(stuck, RULE, request(*comments, state=state))) == "nothing"
+    stuck = task("STUCK", state, handled=["c2"], since_ms=2)
+    comments.append(says("/swoosh retry", at_ms=3))
+    assert kind_of(decide_pull_action(stuck, RULE, request(*comments, state=state))) == "retry"
+
+
 def test_only_a_command_after_the_question_answers_it():
     asking = task("STUCK", wait=QUESTION)
     shown = says(add_comment_marker(*description.build_stuck_task_notice(asking)), "bot", 5)

@@ -11,6 +11,7 @@ from cluster.agents.issues.policy.brief_decision import BriefEdit, classify_edit
 from cluster.agents.issues.policy.facts import IssueFacts, RefusedIssueStep
 from cluster.agents.issues.policy.issue_edits import announce_unapproved_edit, format_approval_instructions
 from cluster.agents.issues.policy.issue_view import STATUS, IssueView
+from cluster.agents.issues.policy.shown_marks import list_marks_to_show
 from cluster.agents.issues.policy.status_comment import (
     STOP_NOTICE,
     WRITE_ACCESS_NOTICE,
@@ -60,7 +61,8 @@ def decide_brief_writes(
     """Yield the writes that are due, once all due steps have been taken except those in ``refusals``."""
     goal = facts.task
     if view.find_swoosh_comment(STATUS) or (view.issue.is_open and (goal or view.has_task_label)):
-        yield from update_status(view, _format_status(view, facts, refusals))
+        marks = list_marks_to_show(facts.work.values(), is_brief=True)
+        yield from update_status(view, _format_status(view, facts, refusals), marks)
     for each in brief_steering.decide_comment_reactions(view, facts):
         yield from post_reply(view, each) if isinstance(each, IneffectiveComment) else ()
     if not goal or view.counts_as_closed(goal):

@@ -1,7 +1,7 @@
 """Decides what each comment on the issue of a brief does, or why it does nothing.
 
 A comment is decided once: its step or its reply is followed by an entry among the brief's handled events. What its
-author has seen follows from the order of the comments, so no clocks are compared.
+author has seen follows from the order of the comments, or from the marks in the status comment (shown_marks.py).
 """
 
 from collections.abc import Iterator, Sequence
@@ -22,6 +22,7 @@ from cluster.agents.issues.policy.facts import IssueFacts
 from cluster.agents.issues.policy.issue_view import STATUS, IssueView
 from cluster.agents.issues.policy.mention_replies import format_mention_event
 from cluster.agents.issues.policy.obstacles import can_retry_from_issue
+from cluster.agents.issues.policy.shown_marks import could_have_seen, explain_unseen
 from cluster.agents.issues.policy.status_comment import explain_untrusted_reopening
 from cluster.agents.issues.policy.steps import JudgeBrief, SteerTask
 from cluster.agents.issues.policy.writes import IneffectiveComment
@@ -31,6 +32,7 @@ from swoosh import briefs, limits
 from swoosh.regions.board.brief_steering import UNMET
 from swoosh.regions.board.verdicts import APPROVE, REJECT
 from swoosh.state import BoardTask, SteeringAction, TaskState
+from swoosh.subjects import Subject
 
 CommentReaction = SteerTask | JudgeBrief | IneffectiveComment
 
@@ -125,14 +127,14 @@ def _decide_command(
         case CommandVerb.ANSWER:
             return _decide_answer(view, facts, comment, *_split_name(command.text, list(facts.work)))
         case CommandVerb.RETRY:
-            return _decide_retry(facts, comment, *_split_name(command.text, list(facts.work)))
+            return _decide_retry(view, facts, comment, *_split_name(command.text, list(facts.work)))
         case CommandVerb.STOP:  # stopping.py has taken those that have an effect
             advice = "To stop the agents, write only `/swoosh stop`."
             return IneffectiveComment(
                 comment, task_comments.NOTHING_TO_STOP if is_stop_command(comment.text) else advice
             )
         case CommandVerb.UNMET:
-            return _decide_unmet(goal, comment, command.text)
+            return _decide_unmet(view, goal, comment, command.text)
         case _:
             assert_never(command.verb)
 
@@ -207,13 +209,18 @@ def _decide_answer(
     return SteerTask(SteeringAction.ANSWER, {comment.id: comment.at_ms}, comment.by, text, asking[0])
 
 
-def _decide_retry(facts: IssueFacts, comment: ForgeComment, named: str | None, text: str) -> CommentReaction:
+def _decide_retry(
+    view: IssueView, facts: IssueFacts, comment: ForgeComment, named: str | None, text: str
+) -> CommentReaction:
     tasks = {name: task for name, task in facts.work.items() if named in (None, name) and not task.removed}
     stuck = [name for name, task in tasks.items() if can_retry_from_issue(task) or (named and task.state == "DROPPED")]
-    if len(stuck) == 1:
-        return SteerTask(SteeringAction.RETRY, {comment.id: comment.at_ms}, comment.by, text, stuck[0])
-    if stuck:
+    seen = [name for name in stuck if could_have_seen(view, comment, Subject.ATTEMPT, tasks[name])]
+    if len(seen) == 1:
+        return SteerTask(SteeringAction.RETRY, {comment.id: comment.at_ms}, comment.by, text, seen[0])
+    if len(stuck) > 1:
         why = f"Several tasks are stuck. Write {_format_commands(CommandVerb.RETRY, stuck)}."
+    elif stuck:
+        why = explain_unseen(Subject.ATTEMPT, tasks[stuck[0]])
     elif any(map(get_question_marker, tasks.values())):
         why = "The agent waits for the answer to its question."
     elif any(each.state == TaskState.STUCK for each in tasks.values()):
@@ -223,13 +230,15 @@ def _decide_retry(facts: IssueFacts, comment: ForgeComment, named: str | None, t
     return IneffectiveComment(comment, why)
 
 
-def _decide_unmet(goal: BoardTask, comment: ForgeComment, text: str) -> CommentReaction:
+def _decide_unmet(view: IssueView, goal: BoardTask, comment: ForgeComment, text: str) -> CommentReaction:
     if not (verified := list(briefs.get_brief(goal).results)):
         return IneffectiveComment(comment, "No criterion has a verdict yet. To change the brief, edit this issue.")
     criterion, reason = _split_name(text, verified)
     if not (criterion and reason):
         commands = _format_commands(CommandVerb.UNMET, [criterion] if criterion else verified)
         return IneffectiveComment(comment, f"Write {commands}, and what you have seen.")
+    if not could_have_seen(view, comment, Subject.VERIFICATION, goal):
+        return IneffectiveComment(comment, explain_unseen(Subject.VERIFICATION, goal))
     return JudgeBrief(UNMET, criterion, {comment.id: comment.at_ms}, comment.by, reason)
 
 

@@ -17,6 +17,7 @@ from cluster.agents.issues.policy.facts import IssueFacts, RefusedIssueStep
 from cluster.agents.issues.policy.issue_edits import announce_unapproved_edit, format_approval_instructions, lacks_edit
 from cluster.agents.issues.policy.issue_tasks import can_change_task_text, is_merged_at_forge
 from cluster.agents.issues.policy.issue_view import STATUS, IssueView
+from cluster.agents.issues.policy.shown_marks import list_marks_to_show
 from cluster.agents.issues.policy.steps import AddIssueTask, EditTask, SteerTask
 from cluster.agents.issues.policy.writes import (
     CloseIssue,
@@ -80,7 +81,8 @@ def decide_task_writes(
         yield from announce_unapproved_edit(view)
     is_removed = task and task.removed  # it cannot record which helper posts a new comment
     if view.find_swoosh_comment(STATUS) or (view.issue.is_open and (task or view.has_task_label) and not is_removed):
-        yield from update_status(view, _format_status_paragraphs(view, facts, refusals))
+        marks = list_marks_to_show(facts.work.values(), is_brief=False)
+        yield from update_status(view, _format_status_paragraphs(view, facts, refusals), marks)
     if task and view.issue.is_open and is_merged_at_forge(task) and not closing.is_issue_sync_finished(task):
         yield CloseIssue()
 

@@ -8,6 +8,7 @@ from cluster.agents.issues.policy.facts import IssueFacts
 from cluster.agents.issues.policy.issue_tasks import IssueCloseAction, decide_action_on_issue_close
 from cluster.agents.issues.policy.issue_view import IssueView
 from cluster.agents.issues.policy.obstacles import can_retry_from_issue
+from cluster.agents.issues.policy.shown_marks import could_have_seen
 from cluster.agents.issues.policy.steps import SteerTask
 from cluster.agents.policy.handled_events import build_undated_event_entry
 from cluster.agents.policy.issue_notes import IssueNoteTopic, build_stop_note, is_note_about_to_expire
@@ -15,6 +16,7 @@ from cluster.common.text import sanitize_text
 from swoosh.state import BoardTask, SteeringAction
 from swoosh.status.issue_stops import read_stop
 from swoosh.status.problem_codes import ProblemCode
+from swoosh.subjects import Subject
 
 
 def decide_stop_steps(facts: IssueFacts) -> Iterator[SteerTask]:
@@ -69,7 +71,9 @@ def _decide_command_steps(
                 SteeringAction.NOTHING, events | build_stop_note(task, ProblemCode.ISSUE_STOPPED), comment.by
             )
         elif stopped and command and command.is_retry:
-            if (command.text and not facts.is_brief) or any(map(can_retry_from_issue, facts.work.values())):
+            stuck = filter(can_retry_from_issue, facts.work.values())
+            has_seen_stuck_task = any(could_have_seen(view, comment, Subject.ATTEMPT, each) for each in stuck)
+            if (command.text and not facts.is_brief) or has_seen_stuck_task:
                 events = {}  # the comment has its usual effect too
             elif advice := sanitize_text(command.text).strip():
                 yield from _pass_advice_on(facts, comment, advice)

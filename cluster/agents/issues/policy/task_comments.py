@@ -16,6 +16,7 @@ from cluster.agents.forges.policy.items import ForgeComment
 from cluster.agents.forges.policy.material import shorten_with_note
 from cluster.agents.issues.policy.commands import CommandVerb, IssueCommand, MalformedCommand, parse_issue_command
 from cluster.agents.issues.policy.issue_view import STATUS, IssueView
+from cluster.agents.issues.policy.shown_marks import could_have_seen, explain_unseen
 from cluster.agents.issues.policy.steps import SteerTask
 from cluster.agents.issues.policy.writes import IneffectiveComment
 from cluster.agents.policy.attempts.choices import find_matching_choice
@@ -26,6 +27,7 @@ from cluster.agents.policy.status.task_status import (
 )
 from swoosh import limits
 from swoosh.state import BoardTask, RequestKind, SteeringAction, TaskState, WaitCause
+from swoosh.subjects import Subject
 
 NOTHING_TO_STOP = "The work has ended, or was stopped by another command."
 COMMENT_BACKLOG_MAX = 10
@@ -74,7 +76,7 @@ def _mark_as_handled(comments: Iterable[ForgeComment]) -> SteerTask:
 
 
 def _retries_finished_task(view: IssueView, task: BoardTask, comment: ForgeComment) -> bool:
-    return _is_retry_command(comment) and view.issue.is_open and comment.at_ms > task.since_ms
+    return _is_retry_command(comment) and view.issue.is_open and could_have_seen(view, comment, Subject.ATTEMPT, task)
 
 
 def _is_retry_command(comment: ForgeComment) -> bool:
@@ -85,7 +87,7 @@ def _is_retry_command(comment: ForgeComment) -> bool:
 def _convert_comment_to_step(view: IssueView, task: BoardTask, comment: ForgeComment) -> SteerTask:
     text = _extract_text_for_agent(view, task, comment)
     is_retry = _is_retry_command(comment)
-    if is_retry and _can_be_retried(task):
+    if is_retry and _can_be_retried(task) and could_have_seen(view, comment, Subject.ATTEMPT, task):
         action = SteeringAction.RETRY
     elif not text:
         action = SteeringAction.NOTHING
@@ -199,7 +201,7 @@ def _explain_why_ineffective(view: IssueView, task: BoardTask, comment: ForgeCom
     if is_stop_command(comment.text):  # a stop that has an effect is handled before this
         return NOTHING_TO_STOP
     if command.is_retry:
-        return _explain_ineffective_retry(view, task, has_advice=bool(command.text))
+        return _explain_ineffective_retry(view, task, comment, has_advice=bool(command.text))
     if _is_unusable_command(task, comment, command.text):
         return "This issue is a task, whose commands are `/swoosh retry` and `/swoosh stop`."
     return None
@@ -228,13 +230,17 @@ def _is_misplaced_command(text: str) -> bool:
             return False
 
 
-def _explain_ineffective_retry(view: IssueView, task: BoardTask, *, has_advice: bool) -> str | None:
+def _explain_ineffective_retry(
+    view: IssueView, task: BoardTask, comment: ForgeComment, *, has_advice: bool
+) -> str | None:
     if task.is_finished and not view.issue.is_open:
         return "This issue is closed. Reopen it to have an agent work on it again."
     if task.state == TaskState.STUCK and task.wait and task.wait.outcome == WaitCause.BUDGET:
         return "The task has spent its budget, which only an operator's key can renew."
     if not _can_be_retried(task) and not has_advice:  # advice would still be a message for the agent
         return "The task is not stuck."
+    if _can_be_retried(task) and not could_have_seen(view, comment, Subject.ATTEMPT, task):
+        return explain_unseen(Subject.ATTEMPT, task)
     return None
 
 

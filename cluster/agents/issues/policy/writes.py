@@ -4,13 +4,14 @@ The status comment is edited in place, which notifies nobody. So whatever needs 
 comment has a marker that names its event, and is due for as long as the issue has no comment with that marker.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
 
 from cluster.agents.forges.policy.comments import add_comment_marker
 from cluster.agents.forges.policy.items import ForgeComment
 from cluster.agents.forges.policy.mentions import format_mention
+from cluster.agents.issues.policy import shown_marks
 from cluster.agents.issues.policy.issue_view import STATUS, IssueView
 from cluster.agents.policy.inert_text import (
     ZERO_WIDTH_SPACE,
@@ -96,15 +97,22 @@ def post_in_parts(view: IssueView, marker: str, paragraphs: Iterable[str]) -> It
     yield from post_once(view, marker, part)
 
 
-def update_status(view: IssueView, paragraphs: Iterable[str]) -> Iterator[WriteStatusComment]:
-    """Yield the write of this account's status comment, or else of the first one, unless it has these paragraphs."""
+def update_status(
+    view: IssueView, paragraphs: Iterable[str], marks: Sequence[str] = ()
+) -> Iterator[WriteStatusComment]:
+    """Yield the write of this account's status comment, or else of the first one, unless it has these paragraphs.
+
+    ``marks`` name what the paragraphs show (shown_marks.py).
+    """
     first = view.find_swoosh_comment(STATUS)
     text = add_comment_marker(STATUS, "\n\n".join(paragraphs))
     shown = next((each for each in view.status_comments if each.by == view.user), first)
     if shown is not first:
         text = format_continued_status(text)
-    if shown is None or shown.text.split() != text.split():  # forges change line ends
-        yield WriteStatusComment(text, shown)
+    earlier = shown_marks.read_marks(shown) if shown else {}
+    has_text = shown and shown_marks.remove_marks(shown.text).split() == text.split()  # forges change line ends
+    if not has_text or earlier.keys() != set(marks):
+        yield WriteStatusComment(shown_marks.add_marks(text, marks, earlier), shown)
 
 
 def format_continued_status(text: str) -> str:

@@ -27,7 +27,7 @@ from cluster.agents.pull_requests.policy.feedback import (
     list_repeated_failed_checks,
 )
 from cluster.agents.pull_requests.policy.reply_comments import PostPullComment
-from swoosh.state import BoardTask, Delivery, PullContent, PullRequest, PullState, SteeringAction, TaskState
+from swoosh.state import BoardTask, Delivery, PullContent, PullRequest, PullState, SteeringAction, TaskState, WaitCause
 from swoosh.status.issue_stops import read_stop
 from swoosh.status.problem_codes import ProblemCode
 
@@ -439,17 +439,26 @@ def _decide_stop_action(task: BoardTask, remarks: Sequence[FeedbackRemark]) -> A
 
 def _decide_action_for_comment_command(
     task: BoardTask, request: PullSnapshot, said: Sequence[FeedbackRemark]
-) -> ApplyPullInputToTask | None:
+) -> ApplyPullInputToTask | PostPullComment | None:
     """Return the action for the first ``/swoosh`` command that retries the task or answers its agent's question.
 
     The commands are in the remarks ``said``. Return None if there is no such command. If the task is not stuck, a bare
-    retry command is only marked as handled, so that it cannot take effect later.
+    retry command is only marked as handled, so that it cannot take effect later. So is a retry from before the task
+    was shown as stuck, once it has a reply.
     """
     if stop := _decide_stop_action(task, said):
         return stop
     is_stuck = task.state == TaskState.STUCK
     for each in said:
+        mark_as_handled = ApplyPullInputToTask(
+            SteeringAction.NOTHING, each.by, FeedbackBundle("", {each.id: each.at_ms})
+        )
         if each.weight is RemarkIntent.RETRY and is_stuck:
+            reply = reply_comments.build_reply_to_late_retry(task, each)
+            if request.is_comment_already_posted(reply):
+                return mark_as_handled
+            if not _could_have_seen_stuck_task(task, request, each):
+                return reply
             others = [other for other in said if other is not each]
             return ApplyPullInputToTask(
                 SteeringAction.RETRY,
@@ -457,7 +466,7 @@ def _decide_action_for_comment_command(
                 bundle_remarks_within_size_limit(_format_feedback_heading(request), [each, *others]),
             )
         if each.weight is RemarkIntent.RETRY and not each.words:
-            return ApplyPullInputToTask(SteeringAction.NOTHING, each.by, FeedbackBundle("", {each.id: each.at_ms}))
+            return mark_as_handled
         if each.weight is RemarkIntent.COMMAND and is_stuck and _was_written_after_question(task, request, each):
             return ApplyPullInputToTask(
                 SteeringAction.ANSWER, each.by, FeedbackBundle(each.words, {each.id: each.at_ms})
@@ -470,10 +479,25 @@ def _was_written_after_question(task: BoardTask, request: PullSnapshot, remark: 
 
     A remark from before the question cannot be the answer.
     """
-    if not isinstance(derive_awaiting_input_status(task), EndedWithQuestion):
-        return False
-    marker = description.build_stuck_task_notice(task).marker
-    return any(parse_comment_marker(each) == marker and each.at_ms <= remark.at_ms for each in request.own_comments)
+    has_question = isinstance(derive_awaiting_input_status(task), EndedWithQuestion)
+    return has_question and _could_have_seen_stuck_task(task, request, remark)
+
+
+def _could_have_seen_stuck_task(task: BoardTask, request: PullSnapshot, remark: FeedbackRemark) -> bool:
+    """Return whether the pull request showed why the task is stuck now when ``remark`` was written."""
+    if task.wait and task.wait.outcome == WaitCause.DECLINED:  # that step has taken the remarks before the closing
+        return True
+    words = description.build_stuck_task_notice(task).marker.split()
+    notices = (each for each in request.own_comments if (parse_comment_marker(each) or "").split()[:2] == words)
+    return any(_is_posted_before(request, each, remark) for each in notices)
+
+
+def _is_posted_before(request: PullSnapshot, comment: ForgeComment | ReviewComment, remark: FeedbackRemark) -> bool:
+    """Go by the order of the conversation if it has both, since forges show times only to the second."""
+    ids = [each.id for each in request.discussion.conversation.comments]
+    if comment.at_ms == remark.at_ms and comment.id in ids and remark.id in ids:
+        return ids.index(comment.id) < ids.index(remark.id)
+    return comment.at_ms <= remark.at_ms
 
 
 def _build_forward_feedback_action(request: PullSnapshot, said: Sequence[FeedbackRemark]) -> ApplyPullInputToTask:

@@ -92,6 +92,19 @@ def list_replies_to_misplaced_commands(remarks: Sequence[FeedbackRemark]) -> Ite
             yield PostPullComment(f"ineffective {each.id}", text)
 
 
+def build_reply_to_late_retry(task: BoardTask, remark: FeedbackRemark) -> PostPullComment:
+    """Build the reply to a retry from before the task was shown as stuck.
+
+    It repeats the notice of the stuck task, which a closed pull request does not get otherwise.
+    """
+    notice = description.build_stuck_task_notice(task)
+    text = (
+        f"**SWOOSH: this comment of {escape_as_one_line(remark.by)} has no effect.**\n\n"
+        f"It was written before this pull request showed the task as it is now. {notice.text}"
+    )
+    return PostPullComment(f"{notice.marker} {remark.id}", text)
+
+
 def _expects_reply(remark: FeedbackRemark) -> bool:
     """Return whether a remark clearly asks for something. Of a review that only comments, the agent is the judge."""
     source = remark.source
