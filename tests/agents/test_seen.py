@@ -1,5 +1,7 @@
 """Every action of a person or a reviewer is refused after its subject has changed, and after nothing else."""
 
+import importlib
+import pkgutil
 from collections.abc import Callable
 from typing import NamedTuple
 from unittest.mock import AsyncMock, Mock
@@ -8,6 +10,7 @@ import pytest
 
 from chaos.workload.solo import Solo, the_chart
 from chaos.workload.steer import drive
+from cluster.agents import actions
 from cluster.agents.actions import goals, messages, project, tasks, verdicts
 from cluster.agents.actions.base import ActionError, ActionSender, BoardAction, ForgeOrigin, require_step_accepted
 from cluster.agents.actions.council import CouncilVerdict, RecordCouncilVerdicts
@@ -218,6 +221,7 @@ TABLE = [
     ),
 ]
 ACTIONS = {**ACTIONS_BY_NAME, "release": tasks.ReleaseTaskAction}
+ABOUT_NOTHING = {tasks.AddTaskAction, goals.AddGoal, project.PauseAgents}
 
 
 class Project:
@@ -253,13 +257,18 @@ class Project:
         await action
 
 
-def list_leaf_classes(base):
-    return [leaf for each in base.__subclasses__() for leaf in list_leaf_classes(each) or [each]]
+def list_subclasses(base):
+    return [found for each in base.__subclasses__() for found in (each, *list_subclasses(each))]
 
 
 def test_every_action_has_a_row():
-    with_rows = {ACTIONS[row.name] for row in TABLE if row.name in ACTIONS}
-    assert {*with_rows, RecordCouncilVerdicts} == set(list_leaf_classes(BoardAction)), "add a row to TABLE"
+    for module in pkgutil.iter_modules(actions.__path__):  # a command's action need not be one of the page's
+        importlib.import_module(f"{actions.__name__}.{module.name}")
+    defined = {each for each in list_subclasses(BoardAction) if not each.__subclasses__()}
+    tried = {ACTIONS[row.name] for row in TABLE if row.name in ACTIONS}
+    assert defined == {*tried, RecordCouncilVerdicts}, "add a row to TABLE"
+    tried_after_change = {ACTIONS[row.name] for row in TABLE if row.name in ACTIONS and row.change}
+    assert tried - tried_after_change == ABOUT_NOTHING, "give the row a change of its subject"
 
 
 @pytest.mark.parametrize("row", TABLE, ids=lambda row: row.name)
