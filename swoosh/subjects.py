@@ -5,6 +5,7 @@ A *mark* is a few short hashes, one for each ``Subject`` of a task or of the boa
 change, such as a heartbeat, refuses nothing. A guard computes marks, so their values must never change once released.
 """
 
+import re
 from collections.abc import Mapping
 from enum import StrEnum, auto
 from typing import Annotated, Any
@@ -57,6 +58,11 @@ def mark_subject(subject: Subject, task: BoardTask) -> str:
 def mark_rules(rules: TaskRules) -> str:
     """Return the mark of a board's pause and budgets, which a change of them can send as ``seen``."""
     return "-".join(_hash_subject(subject, values) for subject, values in _collect_rule_subjects(rules).items())
+
+
+def is_mark(text: str) -> bool:
+    """Return whether ``text`` has the form of a mark."""
+    return all(re.fullmatch(rf"[0-9a-f]{{{_HASH_DIGITS}}}", each) for each in text.split("-"))
 
 
 def explain_changed_task(subject: Subject, seen: str, name: str, task: BoardTask) -> str | None:

@@ -18,12 +18,22 @@ from cluster.git.errors import RepositoryError
 from cluster.local_cluster.home import RepositoryHome, find_repository_home
 from cluster.runtime.clock import SystemClock
 from swoosh.client import Accepted, Client, Key, Outcome
+from swoosh.subjects import is_mark
 
 user_key_option = create_key_option("Your key")
+
+
+def _check_mark(_context: click.Context, _parameter: click.Parameter, value: str | None) -> str | None:
+    if value is not None and not is_mark(value):
+        raise click.BadParameter("this is no mark. Copy the field Seen of `swoosh task show TASK -o json`.")
+    return value
+
+
 task_argument = click.argument("task", shell_complete=complete_task_id)
 seen_option = click.option(
     "--seen",
     metavar="MARK",
+    callback=_check_mark,
     help="The field Seen of `swoosh task show -o json`. The command is refused if what it is about has changed since.",
 )
 

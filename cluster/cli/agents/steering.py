@@ -350,7 +350,7 @@ def pause(connection: CommandConnection, project: str, is_all: bool, key: Key, n
 @user_key_option
 @add_connection_options
 def resume(connection: CommandConnection, project: str, is_all: bool, key: Key) -> None:
-    """Let the agents go on after `swoosh pause`.
+    """Let the agents go on after `swoosh pause`, or after an error.
 
     Agents that have paused by themselves, as for a usage limit or a missing login, try again at once.
     """

@@ -58,6 +58,8 @@ def show(connection: CommandConnection, project: str, task: str) -> None:
     """
     from cluster.agents.checks.output_location import describe_output_location
     from cluster.agents.policy.plans.proposal_text import format_proposed_tasks
+    from cluster.agents.policy.views.agents import explain_paused_workers
+    from cluster.agents.policy.views.source import BoardViewInputs
     from cluster.agents.workers import prompts
 
     async def read(client: Client) -> FullBoardSnapshot:
@@ -97,7 +99,9 @@ def show(connection: CommandConnection, project: str, task: str) -> None:
             task, seen, get_running_check(queue, now), PresentWorkerPools.from_announced_pools(pools, now)
         )
     )
-    if found.state == TaskState.OPEN and (standstill := task_wording.explain_pause_or_spent_budget(seen, usage, now)):
+    source = BoardViewInputs(project, FullBoardSnapshot(seen, queue, usage, pools), now)
+    standstill = task_wording.explain_pause_or_spent_budget(seen, usage, now) or explain_paused_workers(source)
+    if found.state == TaskState.OPEN and standstill:
         details.insert(0, f"Cause: {standstill}")
     names = run_with_cluster_client(connection, lambda client: Board(client, project).names()) if found.added_by else {}
     about = [prompts.describe_task_with_history(found), *goals.describe_task_origin(found, names)]

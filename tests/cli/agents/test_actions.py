@@ -326,6 +326,18 @@ async def test_a_script_can_name_what_it_has_seen(project):
     await project.command("task", "stop", TASK, "--seen", seen)
     done = await typed("task", "drop", TASK, "--seen", seen)
     assert done.exit_code == 1 and "it is now stuck" in done.stderr
+    for no_mark in "", "null":  # what jq prints after an error
+        done = await typed("task", "drop", TASK, "--seen", no_mark)
+        assert done.exit_code == 2 and "no mark" in done.stderr
+
+
+async def test_the_commands_show_why_and_until_when_the_workers_have_paused(project):
+    project.add(TASK)
+    pause = {"reason": "the usage limit is reached", "until_ms": 4_102_444_800_000}
+    pool = {"kind": "claude", "role": "work", "lease_ms": 600_000, "available": False, "pause": pause}
+    project.node.does("default", "AGENTS_PRESENT", pool, "agent")
+    for command in ["tasks"], ["task", "show", TASK]:
+        assert "paused (until 2100-01-01 00:00 UTC: the usage limit is reached)" in (await typed(*command)).output
 
 
 @pytest.mark.slow

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 
 from cluster.agents.policy.reports.report import build_needs_you_entries, format_needs_you_section
 from cluster.agents.policy.scheduling.scheduler import is_waiting_for_person
-from cluster.agents.policy.status.task_wording import describe_todays_usage
+from cluster.agents.policy.status.task_wording import capitalize_first_letter, describe_todays_usage
+from cluster.agents.policy.views.agents import explain_paused_workers
 from cluster.agents.policy.views.council import summarize_council
 from cluster.agents.policy.views.needs import BoardNeedsCollector
 from cluster.agents.policy.views.source import BoardViewInputs
@@ -81,8 +82,8 @@ def describe_hidden_tasks(board: BoardSnapshot, shown: Sequence[str]) -> str | N
 
 
 def format_task_list_footer(source: BoardViewInputs, shown: Sequence[str]) -> Iterator[str]:
-    """Yield the lines below the list of `swoosh tasks`: the council's status, today's usage and the "Needs you"
-    section.
+    """Yield the lines below the list of `swoosh tasks`: the council's status, today's usage, a pause of the workers,
+    and the "Needs you" section.
 
     Leave out the "Needs you" entries of unfinished tasks that are not in ``shown``.
     """
@@ -90,6 +91,8 @@ def format_task_list_footer(source: BoardViewInputs, shown: Sequence[str]) -> It
         yield summarize_council(source.board.council)
     if today := describe_todays_usage(source.board, source.snapshot.usage, source.now_ms):
         yield f"Today: {today}."
+    if pause := explain_paused_workers(source):
+        yield f"{capitalize_first_letter(pause)}. If the cause is gone, `swoosh resume` lets them try again now."
     if entries := list(build_needs_you_entries(BoardNeedsCollector(source), source)):
         hidden = set(source.board.unfinished).difference(shown)
         yield "\nNeeds you:"
