@@ -263,14 +263,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} needs a restart to apply its changed configuration."
-          runbook: docs/operations.md#restart
+          runbook: docs/operations.md#restart-nodes
       - alert: SwooshProjectCacheTooSmall
         expr: swoosh_project_cache_too_small > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The projects in use do not fit into the cache of {{ $labels.instance }}."
-          runbook: docs/operations.md#memory
+          runbook: docs/operations.md#size-the-memory
       - alert: SwooshBackupOld
         # One night has been missed. A node that is behind knows only an earlier backup, so the minimum counts.
         expr: min by (job) (swoosh_backup_age_seconds) > 93600
@@ -311,9 +311,10 @@ groups:
           summary: "The provider {{ $labels.provider }} has a problem; /health of the leader names it."
           runbook: docs/troubleshooting.md
 
-  # Service level objectives: docs/operations.md#monitoring. The alerts fire if a month's error budget would be gone
-  # within two days (measured over an hour) or five days (over six hours). The alerts about steps also need more than ten
-  # bad steps, because with little traffic a single one is a large share.
+  # Service level objectives: docs/reference/metrics.md#service-level-objectives.
+  # The alerts fire if a month's error budget would be gone within two days (measured over an hour) or five days (over
+  # six hours). The alerts about steps also need more than ten bad steps, because with little traffic a single one
+  # is a large share.
   - name: swoosh-promises
     rules:
       - record: swoosh:unavailable:rate5m

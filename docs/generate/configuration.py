@@ -31,8 +31,8 @@ those keys within seconds, as well as the files that they name. It also reloads 
 - An environment variable overrides a string or number in the file. For example, `SWOOSH_HTTP_LISTEN` sets
   `http.listen`. The node ignores a `SWOOSH_` variable that is unknown or empty, and logs a notice.
 - So a variable wins over the file, and the file over the default. No option of `swoosh serve` sets a key.
-- The file contains no secrets. Keys and tokens are kept in [sealed (encrypted) files](../security.md#secrets), which it
-  names.
+- The file contains no secrets. Keys and tokens are kept in [sealed (encrypted) files](../security.md#seal-a-secret),
+  which it names.
 - Values that affect whether a proposal is accepted must be the same on every node. So they are not in this file, but
   are replicated [settings](settings.md).
 
@@ -58,9 +58,9 @@ those keys within seconds, as well as the files that they name. It also reloads 
 _DEPLOYMENT = """\
 ## The generated deployment
 
-This section lists what [`apply`](../deploy.md#change-it) installs on each platform, how that is hardened, and how to
-change it. It installs no other service, such as a runner, Prometheus or a log collector. The exact files are in
-`my-cluster/generated/`. Do not edit them, because `apply` writes them again.
+This section lists what [`apply`](../deploy.md#change-the-configuration) installs on each platform, how that is
+hardened, and how to change it. It installs no other service, such as a runner, Prometheus or a log collector. The exact
+files are in `my-cluster/generated/`. Do not edit them, because `apply` writes them again.
 
 A node needs a hard limit of at least 2,048 open files, and raises its soft limit by itself. The systemd unit sets
 65,536. In a container, the limit is that of your container runtime.
@@ -151,7 +151,7 @@ removes a brought Python once no service uses it, and when you uninstall.
 
 ### What `apply` refuses
 
-[`apply`](../deploy.md#change-it) guards against three mistakes:
+[`apply`](../deploy.md#change-the-configuration) guards against three mistakes:
 
 - It refuses to run from an outdated copy of the directory.
 - It refuses an older release than the cluster has, on your workstation or in the settings file. Until you have
@@ -213,7 +213,7 @@ If the spare key `offline.key` [has leaked](../security.md#if-a-key-leaks), foll
 4. Run `swoosh keys rotate my-cluster`. That gives each node a new `age.key`, and encrypts all sealed files for the new
    keys.
 5. Change each secret that you keep in a sealed file, such as a token, and
-   [seal the new secret](../security.md#secrets).
+   [seal the new secret](../security.md#seal-a-secret).
 6. Run `my-cluster/apply`.
 7. [Replace every node](../security.md#replace-a-node).
 
@@ -236,7 +236,7 @@ Swarm's routing mesh or a Kubernetes Service may hide a caller's address, even i
 
 ### An outage of DNS
 
-A running cluster [keeps working while DNS is down](../deploy.md#dns), with these exceptions:
+A running cluster [keeps working while DNS is down](../deploy.md#change-an-address), with these exceptions:
 
 - Traces are dropped.
 - Notifications, Git LFS and git over SSH fail, and are retried.

@@ -46,7 +46,7 @@ You cannot change these limits, since they are built into each release. For othe
 ## How many agents
 
 No limit counts the connected agents. What bounds them is the rate of their steps, from which
-[`swoosh plan-capacity`](../operations.md#several-clusters) estimates how many agents one cluster carries. That estimate
+[`swoosh plan-capacity`](../operations.md#plan-capacity) estimates how many agents one cluster carries. That estimate
 leaves out the limits below.
 
 - **Connections and event streams** are limited [for each node](#http-connections), not for each agent. The agents of

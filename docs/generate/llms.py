@@ -17,9 +17,14 @@ the same `idem_key`. Links to pictures, and to files outside `docs/`, work only 
 
 
 def render_llms_txt() -> str:
-    """Copy the headings of docs/README.md, and the pages that it lists."""
-    contents = (DOCS / "README.md").read_text(encoding="utf-8")
+    """List the guides, and then the pages of the reference."""
+    return _INTRODUCTION + _copy_index("docs") + _copy_index("docs/reference")
+
+
+def _copy_index(folder: str) -> str:
+    """Copy the headings of the README.md in ``folder``, and the pages that it lists."""
+    contents = (DOCS.parent / folder / "README.md").read_text(encoding="utf-8")
     lines = re.findall(r"^## .+|^- \[.+?\]\(\S+\.md\): .+", contents, re.MULTILINE)
-    return _INTRODUCTION + "".join(
-        f"\n{line}\n\n" if line.startswith("#") else line.replace("](", "](docs/", 1) + "\n" for line in lines
+    return "".join(
+        f"\n{line}\n\n" if line.startswith("#") else line.replace("](", f"]({folder}/", 1) + "\n" for line in lines
     )

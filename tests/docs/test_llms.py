@@ -12,7 +12,7 @@ LISTED = re.findall(r"^- \[[^]]+\]\(([^)]+)\): .+$", (ROOT / "llms.txt").read_te
 def test_every_page_is_listed_once() -> None:
     pages = DOCS.rglob("*.md")
     names = [str(path.relative_to(ROOT)) for path in pages if path != DOCS / "README.md"]
-    assert sorted(LISTED) == sorted(names), "give each page a line in docs/README.md, and run `make docs`"
+    assert sorted(LISTED) == sorted(names), "give each page a line in its folder's README.md, and run `make docs`"
 
 
 def test_a_node_serves_what_is_listed() -> None:

@@ -38,7 +38,7 @@ def test_a_cluster_is_made_and_gets_a_sealed_token(tmp_path, monkeypatch):
     init = read_section_blocks("deploy.md", "Make a cluster")[0].splitlines()[0]
     assert init in (ROOT / "README.md").read_text()
     assert "my-cluster/apply\n  swoosh bootstrap my-cluster" in swoosh(*init.split()[1:]).output
-    run_section("security.md", "Secrets")
+    run_section("security.md", "Seal a secret")
     decryptor = open_platform_directory(Path("my-cluster")).get_decryptor("node-2")
     assert decryptor.decrypt_file(Path("my-cluster/config/tokens.age")) == Path("tokens").read_bytes()
 

@@ -24,7 +24,7 @@ from tests.helpers.system.loopback import own_loopback
 
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).parent / "uv"
-FIRST_SCREEN, ORCHESTRATOR, _ON_SERVERS, UP, SECOND_TERMINAL, _RUNNER = blocks(ROOT / "README.md", "sh")
+FIRST_SCREEN, ORCHESTRATOR, FAILOVER, _ON_SERVERS, UP, SECOND_TERMINAL = blocks(ROOT / "README.md", "sh")
 DEMO = FIRST_SCREEN.splitlines()[0]
 INSTALL, CLUSTER = ORCHESTRATOR.split("\n", 1)
 TASK = "add-a-version-option"
@@ -128,6 +128,11 @@ def test_the_commands_lead_to_merged_work_and_a_cluster(
     dev = terminal(CLUSTER)  # beside `swoosh up`, and with its lines pasted in that repository, as a reader may do
     dev.wait_for_log_pattern(READY, DEADLINE)
     assert_pasted_lines_worked(output(terminal(f"cd ~/your-repository\n{lines_to_paste(dev.read_log())}")))
+
+    [first_node] = re.findall(r"^  Page +(\S+)/$", dev.read_log(), re.MULTILINE)  # `swoosh up` has the usual port
+    said = output(terminal(FAILOVER.replace("http://127.0.0.1:8101", first_node)))
+    created, _, repeated = said.partition("Killed the leader")
+    assert '"project":"atlas"' in created and '"duplicate":true,"project":"atlas"' in repeated, said
 
 
 @needs("make")

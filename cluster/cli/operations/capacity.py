@@ -163,7 +163,7 @@ def plan_capacity(
         print_message("One cluster is enough.")
     else:
         print_message(
-            f"Run {wanted} clusters, and give each project to one of them: docs/operations.md#several-clusters."
+            f"Run {wanted} clusters, and give each project to one of them: docs/operations.md#plan-capacity."
         )
     if wanted:
         cache_mib = math.ceil(projects / wanted * PROJECT_CACHE_KIB / 1024)

@@ -22,7 +22,7 @@ FIGURES = (Path(__file__).resolve().parents[3] / "docs" / "figures.md").read_tex
         (r"^\| a record in the archive \| ([\d,]+) bytes", capacity.ARCHIVED_TRANSITION_BYTES),
         (r"^\| the row of a removed task \| ([\d,]+) bytes", capacity.REMOVED_TASK_DISK_BYTES),
         (r"^\| memory of a removed task \| ([\d,]+) bytes", capacity.REMOVED_TASK_MEMORY_BYTES),
-        (r"^\| MB of memory of the active runner \| \d+ \| \d+ \| (\d+) ", capacity.RUNNER_MEMORY_MB),
+        (r"^\| MB of memory of the active runner \| (\d+) ", capacity.RUNNER_MEMORY_MB),
     ],
 )
 def test_the_figures_are_those_of_the_manual(pattern: str, planned: int) -> None:
