@@ -162,9 +162,7 @@ def plan_capacity(
     elif wanted == 1:
         print_message("One cluster is enough.")
     else:
-        print_message(
-            f"Run {wanted} clusters, and give each project to one of them: docs/operations.md#plan-capacity."
-        )
+        print_message(f"Run {wanted} clusters, and give each project to one of them: docs/operations.md#plan-capacity.")
     if wanted:
         cache_mib = math.ceil(projects / wanted * PROJECT_CACHE_KIB / 1024)
         print_message(f"With 20 tasks in each project, project_cache_mib must be at least {cache_mib}.")
