@@ -1,7 +1,8 @@
 """``make bench NAME=blocking``: the longest block of a node's event loop, for each route and each background job.
 
 A cluster of one node is filled and stopped. The node then starts again inside a process of this benchmark, which times
-its loop while a thread sends each request twice. All figures but the time until it is ready are processor time.
+its loop while a thread sends each request twice. It starts once more in front of a large simulated WHOOSH, for the rows
+of a rollout. All figures but the time until it is ready are processor time.
 """
 
 import asyncio
@@ -9,11 +10,12 @@ import multiprocessing
 import os
 import signal
 import time
-from collections.abc import Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
-from contextlib import closing, suppress
+from contextlib import asynccontextmanager, closing, suppress
 from copy import deepcopy
 from dataclasses import dataclass, field
+from functools import partial
 from http import HTTPStatus
 from pathlib import Path
 from threading import Thread
@@ -23,25 +25,33 @@ from unittest.mock import patch
 import aiohttp
 
 from chaos.bench import large_cluster
-from chaos.bench.blocking_requests import Call, list_calls
+from chaos.bench.blocking_requests import Call, list_calls, list_rollout_calls
 from chaos.bench.large_cluster import Sizes
 from chaos.bench.loop_meter import TICK_SECONDS, Cost, LoopMeter
 from chaos.output import append, markdown_table
 from cluster.chaos.live_cluster import LiveCluster
+from cluster.chaos.migration.story import WhooshSize, fill_whoosh
+from cluster.chaos.programs import LOOPBACK, BackgroundProgram, find_free_port
 from cluster.chaos.result import RunVerdict
 from cluster.cli.operations.serve import serve
 from cluster.node.background import BackgroundTasks
+from cluster.runtime.children import build_swoosh_command
+from swoosh.client import Client, Draft
 
 BLOCK_SECONDS_MAX = 0.1
 GROWTH_MAX = 15
 NOTICEABLE_SECONDS = 0.02
 """The growth of less work than this is mostly noise."""
 _READY_POLL_SECONDS = 0.05
+_READY_SECONDS_MAX = 120
 _ATTEMPTS_MAX = 3
 _LAST_OFFERS_SECONDS = 1.0
 _WORDS_OF_READS_OF_AGENTS = ("agent", "peers", "topology", "@cluster")
 _LATE_WORK = "_process_event_in_order"
 """A webhook's work is a background task, but belongs to its request."""
+_COMPARISON = "RequestMirror.run"
+
+type _Work = Callable[[_TimedCaller, Measurement], Coroutine[Any, Any, None]]
 
 
 @dataclass
@@ -93,24 +103,51 @@ async def _measure_size(sizes: Sizes, seconds: float, directory: Path) -> Measur
                 await large_cluster.create_projects(client, [large_cluster.BOARD], {})
                 await large_cluster.add_projects_and_tasks(client, sizes)
             cluster.stop(node)
+    measured = await _measure_node(directory, partial(_call_routes, sizes, seconds), {})
+    async with _run_whoosh(sizes, directory) as url:
+        rollout = await _measure_node(directory, partial(_call_in_rollout, seconds), {"SWOOSH_WHOOSH_LEGACY_URL": url})
+    measured.calls |= rollout.calls
+    measured.jobs[_COMPARISON] = rollout.jobs[_COMPARISON]
+    return measured
+
+
+@asynccontextmanager
+async def _run_whoosh(sizes: Sizes, directory: Path) -> AsyncIterator[str]:
+    """Run a simulated WHOOSH with as many tasks as the full board, and yield its URL."""
+
+    async def post(path: str, body: object) -> Any:
+        async with http.post(path, json=body, raise_for_status=True) as answer:
+            return await answer.json()
+
+    port = find_free_port()
+    url = f"http://{LOOPBACK}:{port}"
+    command = build_swoosh_command("simulate", "whoosh", "--port", str(port))
+    with closing(BackgroundProgram(directory / "whoosh.log", *command, ports=[port])) as whoosh:
+        await asyncio.to_thread(whoosh.start)
+        async with aiohttp.ClientSession(url) as http:
+            await fill_whoosh(post, WhooshSize(projects=sizes.projects // 5, tasks=sizes.tasks))
+        yield url
+
+
+async def _measure_node(directory: Path, work: _Work, environment: Mapping[str, str]) -> Measurement:
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
-        measured = await asyncio.wrap_future(pool.submit(_run_timed_node, directory, sizes, seconds))
+        measured = await asyncio.wrap_future(pool.submit(_run_timed_node, directory, work, environment))
     if measured.error:
         raise measured.error
     return measured
 
 
-def _run_timed_node(directory: Path, sizes: Sizes, seconds: float) -> Measurement:
+def _run_timed_node(directory: Path, work: _Work, environment: Mapping[str, str]) -> Measurement:
     """Run the node in the main thread, where it expects its signals, until the callers' thread stops it."""
     cluster = LiveCluster(directory)
-    [(node, url)] = cluster.nodes.items()
+    [node] = cluster.nodes
     meter = LoopMeter()
     measured = Measurement()
     spawn_task = BackgroundTasks.spawn_task
 
     def call_and_stop() -> None:
         try:
-            asyncio.run(_call_routes(url, sizes, seconds, meter, measured))
+            asyncio.run(_call_when_ready(cluster, work, meter, measured))
         except Exception as error:
             measured.error = RuntimeError(f"{error!r}{cluster.format_log_tails()}")
         os.kill(os.getpid(), signal.SIGTERM)
@@ -122,33 +159,57 @@ def _run_timed_node(directory: Path, sizes: Sizes, seconds: float) -> Measuremen
         return spawn_task(tasks, meter.time_job(job))
 
     callers = Thread(target=call_and_stop, daemon=True)
-    os.environ.update(large_cluster.ENVIRONMENT)
+    os.environ.update({**large_cluster.ENVIRONMENT, **environment})
     with cluster.get_log_path(node).open("a") as log, patch.object(BackgroundTasks, "spawn_task", spawn_timed):
         os.dup2(log.fileno(), 2)
         serve.main(["--config", str(cluster.get_node_directory(node) / "swoosh.toml")], standalone_mode=False)
     return measured
 
 
-async def _call_routes(url: str, sizes: Sizes, seconds: float, meter: LoopMeter, measured: Measurement) -> None:
-    async with aiohttp.ClientSession(url, headers={"Content-Type": "application/json"}) as http:
+async def _call_when_ready(cluster: LiveCluster, work: _Work, meter: LoopMeter, measured: Measurement) -> None:
+    [url] = cluster.endpoints
+    headers = {"Content-Type": "application/json"}
+    async with aiohttp.ClientSession(url, headers=headers) as http, cluster.open_client("operator") as client:
         began = time.monotonic()
         while not await _is_ready(http):
+            if time.monotonic() - began > _READY_SECONDS_MAX:
+                raise RuntimeError("the node does not get ready; if another build has filled it, delete the clusters")
             await asyncio.sleep(_READY_POLL_SECONDS)
         measured.ready_seconds = time.monotonic() - began
-        serial = round(time.time()) % 10**8 * 10
-        await large_cluster.register_agents(http, 2, {})
-        for calls in zip(list_calls(sizes, serial), list_calls(sizes, serial + 5), strict=True):
-            measured.calls[calls[0].name] = [await _time_call(http, each, meter) for each in calls]
-        async with large_cluster.registered_agents(http, sizes.agents):
-            meter.turns.longest_block = 0.0
-            before = meter.turns.cpu
-            await asyncio.sleep(seconds)
-            at_rest = Cost(meter.turns.cpu - before, meter.turns.longest_block)
-        await asyncio.sleep(_LAST_OFFERS_SECONDS)
-        for call in list_calls(sizes, serial):
-            if call.body is None and any(word in call.path for word in _WORDS_OF_READS_OF_AGENTS):
-                measured.calls[call.name][1] = await _time_call(http, call, meter)
-        measured.jobs = deepcopy(dict(meter.jobs)) | {f"the whole loop in {seconds:g} s without callers": at_rest}
+        await work(_TimedCaller(http, client, meter), measured)
+
+
+async def _call_routes(sizes: Sizes, seconds: float, caller: _TimedCaller, measured: Measurement) -> None:
+    meter = caller.meter
+    serial = _choose_serial()
+    await large_cluster.register_agents(caller.http, 2, {})
+    for calls in zip(list_calls(sizes, serial), list_calls(sizes, serial + 5), strict=True):
+        measured.calls[calls[0].name] = [await caller.time_call(each) for each in calls]
+    async with large_cluster.registered_agents(caller.http, sizes.agents):
+        meter.turns.longest_block = 0.0
+        before = meter.turns.cpu
+        await asyncio.sleep(seconds)
+        at_rest = Cost(meter.turns.cpu - before, meter.turns.longest_block)
+    await asyncio.sleep(_LAST_OFFERS_SECONDS)
+    for call in list_calls(sizes, serial):
+        if call.body is None and any(word in call.path for word in _WORDS_OF_READS_OF_AGENTS):
+            measured.calls[call.name][1] = await caller.time_call(call)
+    measured.jobs = deepcopy(dict(meter.jobs)) | {f"the whole loop in {seconds:g} s without callers": at_rest}
+
+
+async def _call_in_rollout(seconds: float, caller: _TimedCaller, measured: Measurement) -> None:
+    """Call twice, and leave time after each turn for the comparison."""
+    serial = _choose_serial()
+    for turn in range(2):
+        for call in list_rollout_calls(serial + turn):
+            measured.calls.setdefault(call.name, []).append(await caller.time_call(call))
+        await asyncio.sleep(seconds / 2)
+    measured.jobs = deepcopy(dict(caller.meter.jobs))
+
+
+def _choose_serial() -> int:
+    """Return a number that no earlier run on the same cluster has used."""
+    return round(time.time()) % 10**8 * 10
 
 
 async def _is_ready(http: aiohttp.ClientSession) -> bool:
@@ -158,24 +219,40 @@ async def _is_ready(http: aiohttp.ClientSession) -> bool:
     return False
 
 
-async def _time_call(http: aiohttp.ClientSession, call: Call, meter: LoopMeter) -> Cost:
-    def read_cpu_seconds() -> float:
-        jobs = sum(cost.cpu for name, cost in list(meter.jobs.items()) if name != _LATE_WORK)
+@dataclass
+class _TimedCaller:
+    """Sends requests from the callers' thread, and measures what they cost the node."""
+
+    http: aiohttp.ClientSession
+    client: Client
+    meter: LoopMeter
+
+    async def time_call(self, call: Call) -> Cost:
+        self.meter.turns.longest_block = 0.0
+        before = self._read_cpu_seconds()
+        await (self._propose(call.drafts) if call.drafts else self._send(call))
+        await asyncio.sleep(2 * TICK_SECONDS)
+        return Cost(max(self._read_cpu_seconds() - before, 0.0), self.meter.turns.longest_block)
+
+    def _read_cpu_seconds(self) -> float:
+        jobs = sum(cost.cpu for name, cost in list(self.meter.jobs.items()) if name != _LATE_WORK)
         return time.process_time() - time.thread_time() - jobs
 
-    meter.turns.longest_block = 0.0
-    before = read_cpu_seconds()
-    await _send(http, call)
-    await asyncio.sleep(2 * TICK_SECONDS)
-    return Cost(max(read_cpu_seconds() - before, 0.0), meter.turns.longest_block)
+    async def _propose(self, drafts: Sequence[Draft]) -> None:
+        first = drafts[0]
+        if len(drafts) > 1:
+            outcomes = await self.client.batch(drafts)
+        else:
+            outcomes = [await self.client.propose(first.transition, inputs=first.inputs, project=first.project)]
+        large_cluster.require_accepted(outcomes)
 
-
-async def _send(http: aiohttp.ClientSession, call: Call, attempts: int = _ATTEMPTS_MAX) -> None:
-    async with http.request("POST" if call.body else "GET", call.path, data=call.body, headers=call.headers) as answer:
-        body = await answer.read()
-    if answer.status == HTTPStatus.SERVICE_UNAVAILABLE and attempts > 1:  # on a busy machine, it can miss its deadline
-        await _send(http, call, attempts - 1)
-    elif answer.status == HTTPStatus.SERVICE_UNAVAILABLE:
+    async def _send(self, call: Call) -> None:
+        method = "POST" if call.body else "GET"
+        for _ in range(_ATTEMPTS_MAX):  # on a busy machine, a route can miss its deadline
+            async with self.http.request(method, call.path, data=call.body, headers=call.headers) as answer:
+                body = await answer.read()
+            if answer.ok or (answer.status < HTTPStatus.INTERNAL_SERVER_ERROR and call.may_be_refused):
+                return
+            if answer.status != HTTPStatus.SERVICE_UNAVAILABLE:
+                raise RuntimeError(f"{call.name}: {answer.status} {body[:300]!r}")
         print(f"{call.name} has missed its deadline {_ATTEMPTS_MAX} times, so its row lacks some of the work.")
-    elif not answer.ok and not (answer.status < HTTPStatus.INTERNAL_SERVER_ERROR and call.may_be_refused):
-        raise RuntimeError(f"{call.name}: {answer.status} {body[:300]!r}")

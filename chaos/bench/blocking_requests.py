@@ -2,10 +2,14 @@
 
 import hmac
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import product
 from typing import Any, NamedTuple
 
 from chaos.bench.large_cluster import BOARD, WEBHOOK_SECRET, Sizes, format_repository
+from cluster.chaos.migration.callers import INGEST_PATH, build_issue_body
+from swoosh import limits
+from swoosh.client import Draft
 
 WHOOSH_READS = (
     "/api/v1/tasks",
@@ -45,13 +49,14 @@ READS = (
 
 
 class Call(NamedTuple):
-    """Describes a request. With a ``body``, it is a POST."""
+    """Describes a request. With a ``body``, it is a POST. With ``drafts``, the SDK signs and sends them."""
 
     name: str
     path: str
     body: bytes | None = None
     headers: Mapping[str, str] = {}
     may_be_refused: bool = False
+    drafts: Sequence[Draft] = ()
 
 
 def list_calls(sizes: Sizes, serial: int) -> Iterator[Call]:
@@ -74,6 +79,27 @@ def list_calls(sizes: Sizes, serial: int) -> Iterator[Call]:
     rows = f"| {serial} | north | `ok` | 3.4 |\n" * round(1_600 * sizes.share)
     yield _build_webhook("an outsider's table", serial + 1, f"|a|b|c|d|\n|-|-|-|-|\n{rows}")
     yield _build_webhook("an outsider's longest text", serial + 2, f"{serial} {text * 60}")
+    yield from _list_proposals(sizes, serial)
+
+
+def _list_proposals(sizes: Sizes, serial: int) -> Iterator[Call]:
+    tasks = [{"id": f"added-{serial}-{number}", "title": "Read it"} for number in range(round(300 * sizes.share))]
+    adding = Draft("TASKS_ADDED", {"tasks": tasks}, "project-4")
+    yield Call("POST /transition, many tasks", "/transition", drafts=[adding])
+    pairs = max(1, round(limits.ENTRY_PROPOSALS_MAX * sizes.share) // 2)
+    for name, projects in (
+        ("many projects", [f"project-{number}" for number in range(pairs)]),
+        ("the full board", [BOARD] * pairs),
+    ):
+        steps = product(projects, ("CONTROL_PAUSED", "CONTROL_RESUMED"))
+        drafts = [Draft(transition, {"reason": "a test"}, project) for project, transition in steps]
+        yield Call(f"POST /transitions, a full batch for {name}", "/transitions", drafts=drafts)
+
+
+def list_rollout_calls(serial: int) -> Iterator[Call]:
+    """Yield the calls to a node in front of a WHOOSH. The first changes WHOOSH's largest project."""
+    yield _build_post(f"{INGEST_PATH}, passed on to WHOOSH", INGEST_PATH, build_issue_body("old-0", serial))
+    yield from (Call(f"GET {path}", path) for path in ("/rollout", "/rollout/retirement", "/shadow/report"))
 
 
 def _build_post(name: str, path: str, fields: Mapping[str, Any]) -> Call:

@@ -97,7 +97,7 @@ def write_events(cluster: LiveCluster, sizes: Sizes) -> None:
 async def add_projects_and_tasks(client: Client, sizes: Sizes) -> None:
     """Fill the existing project ``BOARD``, and create the other projects."""
     for numbers in batched(range(sizes.tasks), _TASKS_PER_STEP, strict=False):
-        _require_accepted([await Board(client, BOARD).add(map(_describe_task, numbers))])
+        require_accepted([await Board(client, BOARD).add(map(_describe_task, numbers))])
     await add_projects(client, sizes.projects, sizes.councils)
 
 
@@ -119,14 +119,14 @@ async def create_projects(client: Client, names: Iterable[str], inputs: dict[str
     for batch in batched(names, _PROJECTS_PER_BATCH, strict=False):
         about = {name: {"brief": "Index the archive.", "repository": format_repository(name)} for name in batch}
         drafts = [Draft("PROJECT_CREATED", about[name] | inputs, name, decided_on="genesis") for name in batch]
-        _require_accepted(await client.batch(drafts))
+        require_accepted(await client.batch(drafts))
         await client.ready(batch[-1])
 
 
-def _require_accepted(outcomes: Iterable[object]) -> None:
+def require_accepted(outcomes: Iterable[object]) -> None:
     for outcome in outcomes:
         if not isinstance(outcome, Accepted):
-            raise RuntimeError(f"the cluster could not be filled: {outcome}")
+            raise RuntimeError(f"a step was not accepted: {outcome}")
 
 
 @asynccontextmanager
