@@ -28,6 +28,8 @@ WHOOSH_READS = (
 READS = (
     "/projects?limit=200",
     "/projects?only_ids=true",
+    "/projects?counts=true&attention=paused,waiting",
+    "/projects?search=9999&phase=Council:ELECT",
     "/members",
     "/members/events",
     "/metrics",
