@@ -69,6 +69,7 @@ class MigrationStep(NamedTuple):
     ``what`` names the item, and ``becomes`` says what it becomes there. ``request`` creates the item. If it is None, an
     operator has to add the item. ``adds`` is the task that the step adds, if any. If the item is a row of one of the
     source's lists, ``kind`` names that list. ``follows`` is the source's task whose claim or result the step copies.
+    ``releases`` is the target's task whose claim the step ends.
     """
 
     project: str
@@ -78,6 +79,7 @@ class MigrationStep(NamedTuple):
     adds: WhooshListedTask | None = None
     kind: RowKind | None = None
     follows: WhooshListedTask | None = None
+    releases: WhooshListedTask | None = None
 
     @property
     def label(self) -> str:
@@ -125,7 +127,8 @@ async def copy_missing_items(
     that the caller knows which steps were done if the copy fails.
 
     With a ``source``, copy a claim or its end only if that still has the task as in ``held``. The nodes send newer
-    changes to WHOOSH meanwhile, which an outdated step would undo.
+    changes to WHOOSH meanwhile, which an outdated step would undo. End a claim only if the ``target`` still has it,
+    since its agent may have sent a result meanwhile.
     """
     at_once = 1 if to is TaskDestination.WHOOSH else CLUSTER_REQUESTS_AT_ONCE
     for _ in range(COPY_ROUNDS_MAX):
@@ -136,7 +139,7 @@ async def copy_missing_items(
             if step.kind and results.get(step) == "done":
                 results[step] = UNLISTED_RESULT
             results.setdefault(step, "for an operator" if step.request is None else "not done")
-        execute = partial(_execute_migration_step, ask=ask, results=results, source=source)
+        execute = partial(_execute_migration_step, ask=ask, results=results, source=source, target=target)
         await _execute_steps(new, execute, at_once)
         if not new:
             break
@@ -160,7 +163,7 @@ async def _execute_steps(
 
 
 async def _execute_migration_step(
-    step: MigrationStep, ask: RequestSender, results: StepResults, source: DocumentReader | None
+    step: MigrationStep, ask: RequestSender, results: StepResults, source: DocumentReader | None, target: DocumentReader
 ) -> None:
     """Send the request of a migration ``step``, and record its result in ``results``.
 
@@ -168,7 +171,7 @@ async def _execute_migration_step(
     open.
     """
     assert step.request is not None
-    if source is not None and step.follows is not None and await _has_task_changed(step.follows, source):
+    if await _has_task_changed(step.follows, source) or await _has_task_changed(step.releases, target):
         results[step] = CHANGED_RESULT
         return
     answer = await ask(step.request)
@@ -182,13 +185,13 @@ async def _execute_migration_step(
         return
     if step.adds is not None and results[step] == "done" and (added := _read_response_field(answer, "task_id")):
         for later in _plan_claim_and_result_steps(step.project, step.adds, step.adds._replace(id=added, status="open")):
-            await _execute_migration_step(later, ask, results, source)
+            await _execute_migration_step(later, ask, results, source, target)
 
 
-async def _has_task_changed(task: WhooshListedTask, source: DocumentReader) -> bool:
-    if task.state == "DONE":
+async def _has_task_changed(task: WhooshListedTask | None, read: DocumentReader | None) -> bool:
+    if task is None or read is None or task.state == "DONE":
         return False
-    current = legacy.parse_task_row(await source(f"/api/v1/tasks/{quote(task.id, safe='')}") or {})
+    current = legacy.parse_task_row(await read(f"/api/v1/tasks/{quote(task.id, safe='')}") or {})
     return (current.state, current.agent) != (task.state, task.agent)
 
 
@@ -401,7 +404,9 @@ def _has_claim_ended(task: WhooshListedTask, there: WhooshListedTask, to: TaskDe
 def _plan_release_step(project: str, task: WhooshListedTask, there: WhooshListedTask) -> MigrationStep:
     path = f"/api/v1/tasks/{quote(there.id, safe='')}/complete"
     request = _build_post_request(path, {"agent_id": there.agent, "status": "released"})
-    return MigrationStep(project, f"task {task.id}", f"given back by {there.agent}", request, follows=task)
+    return MigrationStep(
+        project, f"task {task.id}", f"given back by {there.agent}", request, follows=task, releases=there
+    )
 
 
 def _plan_claim_and_result_steps(

@@ -227,7 +227,9 @@ class WhooshDatabase:
             return build_error_response(404, f"there is no task {subject}")
         if task["agent"] != agent:
             return build_error_response(409, f"task {subject} is not claimed by {agent}")
-        if task["status"] == "claimed" and said.get("status") in ("failed", "released"):
+        if said.get("status") in ("failed", "released"):
+            if task["status"] != "claimed":
+                return build_error_response(409, f"task {subject} is {task['status']}")
             self._upsert_row("tasks", **{**task, "status": "open", "agent": ""})
             return self._build_task_response(subject)
         references = extract_artifact_references(said) or [get_first_text_field(said, "result")]

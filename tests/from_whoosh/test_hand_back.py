@@ -6,6 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from cluster.cli import main
+from cluster.from_whoosh import move
 from tests.from_whoosh.conftest import issue, replacing
 from tests.helpers.standins.whoosh import whoosh
 
@@ -124,3 +125,21 @@ async def test_a_claim_that_ends_during_the_hand_back_is_not_sent(systems):
     systems.theirs.faults = [release]
     assert "has changed meanwhile" in await systems.run("hand-back")
     assert systems.at_whoosh == ("open", None)
+
+
+async def test_a_claim_is_not_ended_if_its_agent_has_completed_the_task_meanwhile(systems, monkeypatch):
+    await systems.post("claim", {"agent_id": "ada"})
+    await systems.post("complete", RELEASE, UNSEEN)
+    execute_steps = move._execute_steps
+    loop = asyncio.get_running_loop()
+
+    async def complete_and_execute(steps, *arguments):
+        result = {"agent_id": "ada", "result": "Done."}
+        sending = systems.ask.post("/api/v1/tasks/atlas.7/complete", result, checked=False)
+        await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(sending, loop))
+        await execute_steps(steps, *arguments)
+
+    monkeypatch.setattr(move, "_execute_steps", complete_and_execute)
+    assert "has changed meanwhile" in await systems.run("hand-back")
+    assert systems.at_whoosh == ("completed", "ada")
+    assert RELEASE not in [each.document for each in systems.theirs.heard if each.path.endswith("/complete")]
