@@ -6,7 +6,6 @@ every project that was asked for, so it must be small, and must not hold tasks o
 """
 
 from collections.abc import Callable, Generator, Sequence
-from typing import Any
 
 from cluster.runtime.clock import Clock
 from swoosh.machine import Machine
@@ -17,6 +16,7 @@ from swoosh.state import (
     ProjectRegions,
     Task,
     TaskLocation,
+    TaskSelection,
     as_project,
     select_stored_tasks,
 )
@@ -92,8 +92,8 @@ class TaskSummaries[T]:
 class TaskSelector:
     """Reads projects with only those tasks of the plan and the board for which ``is_wanted`` returns True.
 
-    No task of a closed project is wanted. On a large board in memory, the tasks that pass each of the ``counted``
-    tests are counted ahead, with a pause after each count.
+    No task of a closed project is wanted. The tasks of a large board that pass each of the ``counted`` tests are
+    counted ahead, with pauses.
     """
 
     def __init__(
@@ -130,14 +130,14 @@ class TaskSelector:
             regions.tasks.entries.count(test)
         return bool(self._counted)
 
-    def _read_wanted_tasks(self, outline: ProjectOutline) -> Generator[None, None, dict[TaskLocation, dict[str, Any]]]:
+    def _read_wanted_tasks(self, outline: ProjectOutline) -> Generator[None, None, dict[TaskLocation, TaskSelection]]:
         regions = as_project(outline.regions)
-        tasks = {each: dict[str, Any]() for each in _SELECTABLE_LOCATIONS}
+        selections = {TaskLocation.PLAN: TaskSelection(), TaskLocation.BOARD: TaskSelection(self._counted)}
         if regions.lifecycle.phase != "TERMINATED":
             for location, name in (yield from self._keys.summarize_in_steps(outline)):
-                tasks[location][name] = location.get_tasks(regions)[name]
+                selections[location].add(name, location.get_tasks(regions)[name])
                 yield
-        return tasks
+        return selections
 
     def _find_wanted_keys(self, regions: ProjectRegions) -> Generator[None, None, tuple[tuple[TaskLocation, str], ...]]:
         keys = []

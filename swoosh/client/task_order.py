@@ -28,9 +28,10 @@ class TaskRank(NamedTuple):
 
 def compute_start_order_ranks(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> dict[str, TaskRank]:
     """Compute the rank of each unfinished task. It takes linear time, apart from the sorting."""
-    priorities = {name: tasks[name].effective_priority for name in unfinished}
+    tasks = {name: tasks[name] for name in unfinished}  # a lookup in a board costs more
+    priorities = {name: task.effective_priority for name, task in tasks.items()}
     lengths = dict.fromkeys(priorities, 1)
-    dependents_left = Counter(chain.from_iterable(tasks[name].after for name in priorities))
+    dependents_left = Counter(chain.from_iterable(task.after for task in tasks.values()))
     settled = [name for name in priorities if name not in dependents_left]
     while settled:
         name = settled.pop()

@@ -4,7 +4,7 @@ The tasks of an *outline* stay in the store, and are read on demand. It serves s
 or tasks of many projects. Its tasks are valid only until the project changes.
 """
 
-from collections.abc import Callable, Generator, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from enum import IntEnum
 from functools import cached_property
 from typing import Any, Protocol, runtime_checkable
@@ -79,20 +79,43 @@ _TASK_COLLECTIONS = (("execution", "tasks"), ("tasks", "entries"), ("results", "
 """Holds the region and the attribute of each ``TaskLocation``."""
 
 
+class TaskSelection:
+    """Collects some of a location's tasks, and counts meanwhile how many of them pass each of the tests ``counted``."""
+
+    def __init__(self, counted: Iterable[Callable[[Any], bool]] = ()) -> None:
+        self.tasks: dict[str, Any] = {}
+        self.counts = dict.fromkeys(counted, 0)
+
+    def add(self, name: str, task: object) -> None:
+        self.tasks[name] = task
+        for test in self.counts:
+            self.counts[test] += test(task)
+
+
 class StoredCollection[V](MerkleMap[V]):
     """Reads the entries of a collection from the store, in the order of their keys.
 
-    With ``selected``, iteration and counts cover only these entries. Lookups still find all.
+    With ``selected``, iteration and counts cover only these entries. Lookups still find all. ``counts`` has the results
+    of counts that were taken ahead.
 
     A hash, a comparison or a changed copy needs the whole tree. That is correct too, but reads every entry.
     """
 
-    def __init__(self, source: RowSource, path: tuple[str, str, str], selected: Mapping[str, V] | None = None) -> None:
-        self._source, self._path, self._selected = source, path, selected
+    def __init__(
+        self,
+        source: RowSource,
+        path: tuple[str, str, str],
+        selected: Mapping[str, V] | None = None,
+        counts: Mapping[Callable[[V], bool], int] | None = None,
+    ) -> None:
+        self._source = source
+        self._path = path
+        self._selected = selected
+        self._counts = counts or {}
 
-    def select(self, entries: Mapping[str, V]) -> StoredCollection[V]:
-        """Return this collection with ``entries`` as its selection."""
-        return StoredCollection(self._source, self._path, entries)
+    def select(self, selection: TaskSelection) -> StoredCollection[V]:
+        """Return this collection with only the entries of ``selection``."""
+        return StoredCollection(self._source, self._path, selection.tasks, selection.counts)
 
     def entries(self) -> Iterator[tuple[str, V]]:
         if self._selected is not None:
@@ -107,6 +130,8 @@ class StoredCollection[V](MerkleMap[V]):
         return ((key, self._decode(data)) for key, data in self._source.iterate_collection_rows(self._path))
 
     def count(self, test: Callable[[V], bool]) -> int:
+        if test in self._counts:
+            return self._counts[test]
         return sum(test(value) for _, value in self.entries())
 
     def iter_matching(self, test: Callable[[V], bool]) -> Iterator[tuple[str, V]]:
@@ -184,13 +209,13 @@ def read_stored_council(source: RowSource, project_id: str) -> Council:
     return council
 
 
-def select_stored_tasks(outline: ProjectOutline, selected: Mapping[TaskLocation, Mapping[str, Any]]) -> ProjectOutline:
+def select_stored_tasks(outline: ProjectOutline, selected: Mapping[TaskLocation, TaskSelection]) -> ProjectOutline:
     """Return an outline in which iteration over the stored tasks yields only the ``selected`` ones."""
     regions = {}
-    for location, tasks in selected.items():
+    for location, selection in selected.items():
         name, attribute = _TASK_COLLECTIONS[location]
         region = getattr(outline.regions, name)
         if isinstance(stored := getattr(region, attribute), StoredCollection):
-            regions[name] = replace(region, **{attribute: stored.select(tasks)})
+            regions[name] = replace(region, **{attribute: stored.select(selection)})
     chains = (outline.seq, outline.wal_head, outline.dr_head, outline.ledger_digest)
     return Project(outline.id, replace(outline.regions, **regions), {}, outline.state_hash, *chains)

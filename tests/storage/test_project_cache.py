@@ -18,6 +18,7 @@ from cluster.storage.project_summaries import TaskSelector
 from swoosh import entry
 from swoosh.errors import CorruptDataError
 from swoosh.project_cache import estimate_memory_bytes
+from swoosh.status.board_waits import TASK_GROUPS
 from swoosh.status.project_status import compute_project_status, does_task_affect_status
 from tests.helpers.core import board_council
 from tests.helpers.core.eviction import evict_all
@@ -189,7 +190,7 @@ async def assert_same_status_without_loading(solo, selector):
 @pytest.mark.parametrize("seed", range(3))
 async def test_random_steps_give_the_same_outcomes_hashes_and_status_if_nothing_stays_in_memory(seed):
     solo = StoredSolo()  # it compares the outcomes and hashes
-    selector = TaskSelector(solo.stored, CLOCK, does_task_affect_status)
+    selector = TaskSelector(solo.stored, CLOCK, does_task_affect_status, TASK_GROUPS)
     for _ in islice(walk(At(solo, random.Random(seed), 3)), 150):
         await assert_same_status_without_loading(solo, selector)
 
@@ -198,7 +199,7 @@ async def test_a_council_on_the_board_has_the_same_status_in_the_store(monkeypat
     monkeypatch.setattr(board_council, "Solo", lambda _, **options: StoredSolo(**options))
     story = board_council.story_with("a")
     (author, reviewer, *_) = board_council.SEATS.values()
-    selector = TaskSelector(story.solo.stored, CLOCK, does_task_affect_status)
+    selector = TaskSelector(story.solo.stored, CLOCK, does_task_affect_status, TASK_GROUPS)
     story.add("b", after=["a"])
     for step, *who in ((story.claim, author), (story.submit, author), (story.judge, reviewer), (story.merge,)):
         story.advance()
