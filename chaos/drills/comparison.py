@@ -26,6 +26,8 @@ class Observations:
     verdicts: set[ClusterHealth] = field(default_factory=set)
     alerts: Sequence[Mapping[str, str]] = ()
     events: Sequence[Event] = ()
+    untruths: Sequence[str] = ()
+    """Describes what the pages of the nodes have got wrong during the fault."""
     accepted: int = 0
     failed: int = 0
     longest_call_seconds: float = 0.0
@@ -54,6 +56,7 @@ def find_missing_signals(expected: Signals, seen: Observations) -> Iterator[str]
 
 def find_false_signals(expected: Signals, seen: Observations) -> Iterator[str]:
     """Describe each signal that has appeared without its fault."""
+    yield from seen.untruths
     allowed = {*expected.events, *expected.alerts, *expected.possible_events, *expected.possible_alerts}
     allowed.update(_OF_BUSY_MACHINE, _iter_missed_objectives(seen))
     for name, node, details in _iter_signals(seen):

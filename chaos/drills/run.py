@@ -3,12 +3,14 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, closing, nullcontext, suppress
 from pathlib import Path
 
 from chaos.drills.comparison import Observations
 from chaos.drills.faults import Deployment, run_plan_step
 from chaos.drills.monitoring import LONGEST_WAIT_SECONDS, write_quick_rules
+from chaos.drills.page_truth import derive_truth
+from chaos.drills.pages import compare_pages, open_pages
 from chaos.drills.table import ALERTS_THAT_LOOK_BACK, Drill, Signals
 from chaos.live.outside import ALERTS, Haproxy, Prometheus
 from chaos.live.run import prepare_cluster
@@ -31,19 +33,28 @@ _LONG_ELECTION_TIMEOUT = {"SWOOSH_RAFT_ELECTION_MIN_MS": "3000", "SWOOSH_RAFT_EL
 """With the default, a busy machine can cause a real election, which the drill would take for a false signal."""
 
 
-async def run_drill(drill: Drill, folder: Path) -> Observations:
+async def run_drill(drill: Drill, folder: Path, *, with_pages: bool = False) -> Observations:
     """Cause the fault under load, carry out its remedy, and return what was reported.
+
+    ``with_pages`` also compares the page of each node with the truth, while the fault lasts.
 
     Raises:
         ExpectationFailed: The cluster did not become healthy again, or an alert or a problem did not end.
     """
     seen = Observations()
-    async with _deploy(drill, folder) as deployment, _keep_calling(deployment, drill, seen):
+    async with (
+        _deploy(drill, folder) as deployment,
+        open_pages(deployment.cluster.nodes) if with_pages else nullcontext() as pages,
+        _keep_calling(deployment, drill, seen),
+    ):
+        cluster = deployment.cluster
         began_ms = SystemClock().wall_us() // 1000
         fault = drill.fault
         async with run_plan_step(deployment, fault) if isinstance(fault, FaultStep) else fault(deployment) as nodes:
             seen.faulty_nodes = nodes
             await _observe_fault(deployment, drill.signals, seen)
+            if pages:
+                seen.untruths = await compare_pages(pages, derive_truth(drill, cluster.nodes, cluster.running, nodes))
         await _wait_for_recovery(deployment, drill.signals, seen, began_ms)
         seen.alerts = await deployment.prometheus.query_labels(_FIRED)
     return seen

@@ -88,6 +88,24 @@ DRILLS = {
         FaultStep(do=FaultKind.PAUSE, to=_LEADER),
         Signals(_DEGRADED, ("unreachable", "frozen", "silent_leader"), _GONE, _FAILOVER),
     ),
+    "paused-majority": Drill(
+        FaultStep(do=FaultKind.PAUSE, to=FaultTarget.MAJORITY),
+        Signals(
+            ClusterHealth.NO_LEADER,
+            ("frozen", "no_majority", "outage"),
+            ("NoLeader", "NodeDown", "NodeNotReady", "Outages"),
+            ("unreachable", *_FAILOVER),
+        ),
+    ),
+    "all-paused": Drill(
+        FaultStep(do=FaultKind.PAUSE, to=FaultTarget.ALL),
+        Signals(
+            ClusterHealth.UNREACHABLE,
+            ("frozen", "outage"),
+            ("Unreachable", "Outages"),
+            ("unreachable", "no_majority", *_FAILOVER),
+        ),
+    ),
     "isolated-leader": Drill(FaultStep(do=FaultKind.ISOLATE, to=_LEADER), _CUT_OFF),
     "mute-leader": Drill(FaultStep(do=FaultKind.MUTE, to=_LEADER), _CUT_OFF),
     "deaf-leader": Drill(FaultStep(do=FaultKind.DEAFEN, to=_LEADER), _CUT_OFF),

@@ -4,6 +4,7 @@ import re
 from dataclasses import replace
 
 from chaos.drills.comparison import Observations, find_false_signals, find_missing_signals
+from chaos.drills.page_truth import ShownCluster, derive_truth, find_untruths
 from chaos.drills.table import ALERTS_WITHOUT_DRILL, DRILLS, Signals
 from chaos.live.outside import ALERTS
 from cluster.chaos.faults import InjectedFault
@@ -40,6 +41,22 @@ def test_missing_and_false_signals_are_found():
         {"verdicts": {ClusterHealth.REFUSING}},
     ):
         assert len(list(find_false_signals(expected, replace(right, **change)))) == 1
+
+
+def test_a_page_that_goes_on_as_before_the_fault_is_untrue():
+    def show_healthy(node):
+        return ShownCluster("Healthy", "", f"Live from {node}", "Term 1, led by a", "No outage", ["a"], [], ["a"])
+
+    pages = {node: show_healthy(node) for node in "abc"}
+    assert not list(find_untruths(derive_truth(DRILLS["secret"], "abc", "abc", ""), pages))
+    for name, running, faulty, expected in (
+        ("paused-leader", "abc", "a", ("a", "", "bc")),
+        ("isolated-leader", "abc", "a", ("", "a", "bc")),
+        ("killed-majority", "c", "ab", ("ab", "c", "")),
+    ):
+        truth = derive_truth(DRILLS[name], "abc", running, faulty)
+        assert truth == (*map(set, expected), False)
+        assert {each.split()[3] for each in find_untruths(truth, pages)} == set("abc")
 
 
 def test_a_chaos_run_shows_each_event_beside_its_fault_whatever_the_clusters_clock_shows():

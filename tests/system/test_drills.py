@@ -12,12 +12,20 @@ pytestmark = [needs("prometheus", "haproxy", "gcc"), pytest.mark.timeout(400)]
 IN_CI = ("killed-follower", "stuck-project")
 
 
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=() if name in IN_CI else pytest.mark.extended) for name in DRILLS]
-)
+@pytest.mark.parametrize("name", IN_CI)
 async def test_the_signals_are_those_of_the_fault(name, tmp_path):
+    judge(name, await run_drill(DRILLS[name], tmp_path))
+
+
+@pytest.mark.extended
+@needs("chromium")
+@pytest.mark.parametrize("name", DRILLS)
+async def test_the_signals_and_the_page_of_each_node_are_true(name, tmp_path):
+    judge(name, await run_drill(DRILLS[name], tmp_path, with_pages=True))
+
+
+def judge(name, seen):
     expected = DRILLS[name].signals
-    seen = await run_drill(DRILLS[name], tmp_path)
     print(name, seen.faulty_nodes, seen.accepted, "accepted,", seen.failed, "failed:", *sorted(seen.alert_names))
     for event in seen.events:
         print(f"  {event.code}: {event.node} {event.text}")
