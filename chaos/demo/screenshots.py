@@ -69,7 +69,7 @@ async def _take_all(board: Board, tab: ScreenshotTab) -> None:
     await _wait_for_state(board, "shortener", TaskState.CLAIMED)
 
     await tab.open_route(f"/links/tasks/{HELD_TASK}/changes", "is_expired")
-    await page.get_by_role("button", name="Comment on line 18").first.click()
+    await page.get_by_role("button", name="Comment on line 20").first.click()
     await page.keyboard.type("A link should already be gone at the second it expires: use <=, and test that.")
     await page.keyboard.press("Control+Enter")
     await page.evaluate("scrollTo(0, 0)")
@@ -82,6 +82,8 @@ async def _take_all(board: Board, tab: ScreenshotTab) -> None:
 
     await page.emulate_media(color_scheme="light")
     await tab.open_route("/cluster", "Nodes")
+    for drawn in ("#lanes .led", "#attention a", "#projects li", "#accepted li"):
+        await page.locator(drawn).first.wait_for()
     await tab.save_screenshot("page-cluster")
 
     await tab.open_route("/links/statechart", "Last steps")
