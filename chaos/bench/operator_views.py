@@ -113,7 +113,8 @@ async def _serve(directory: Path, size: Size) -> AsyncIterator[Site]:
             if is_new:
                 await _fill(cluster, client, size)
             middle = size.steps // 2
-            (record,) = (await client.get("/wal", project=scripted.PROJECT, limit=1, **{"from": middle}))["records"]
+            query = {"project": scripted.PROJECT, "from": str(middle), "limit": "1"}
+            (record,) = (await client.get("/wal", **query))["records"]
         yield Site(cluster, {"middle": middle, "earlier": middle - 50, "middle_ms": record["timestamp"] // 1000})
 
 
