@@ -19,7 +19,7 @@ from cluster.chaos.migration.callers import (
 )
 from cluster.chaos.migration.checker import JsonRows, MigrationViolation
 from cluster.chaos.migration.site import MigrationSite, Stage, call_whoosh
-from cluster.from_whoosh.switching import wait_until_members_have_applied
+from cluster.cli.common.applied_everywhere import wait_until_members_have_applied
 
 PARTS = ("council", "ingestion", "execution")
 FIRST_BUSY_TASKS = 8

@@ -6,6 +6,7 @@ from typing import Any
 import click
 import msgspec
 
+from cluster.cli.common.applied_everywhere import wait_until_members_have_applied
 from cluster.cli.common.connection import CommandConnection, add_connection_options
 from cluster.cli.common.errors import run_async_command
 from cluster.cli.common.messages import exit_with_error, print_message
@@ -16,7 +17,6 @@ from cluster.cli.common.queries import exit_if_statechart_is_outdated
 from cluster.cli.projects.propose import print_outcome_and_exit_on_failure, propose_cluster_wide_transition
 from cluster.from_whoosh.parts import WHOOSH_PARTS
 from cluster.from_whoosh.stop_signs import STOP_SIGN_SOURCES
-from cluster.from_whoosh.switching import wait_until_members_have_applied
 from cluster.runtime.clock import SystemClock
 from swoosh.chart import parse_strict_yaml
 from swoosh.client import Accepted, ClientError, Key, Outcome
@@ -172,6 +172,7 @@ def switch(connection: CommandConnection, part: str, route: str, key: Key) -> No
 
     The command ends when the switch is in force on every node, or names the nodes that have not confirmed it.
     """
+    outcome = None
     for each in WHOOSH_PARTS if part == "all" else (part,):
         if part == "all" and not connection.is_json_output:
             print_message(f"Switching {each} to {route}.")
@@ -207,7 +208,7 @@ def bypass(connection: CommandConnection, minutes: int, end: bool, key: Key) -> 
     run_async_command(_wait_for_all_nodes(connection, key, outcome))
 
 
-async def _wait_for_all_nodes(connection: CommandConnection, key: Key, outcome: Outcome) -> None:
+async def _wait_for_all_nodes(connection: CommandConnection, key: Key, outcome: Outcome | None) -> None:
     """Wait until every node routes by an accepted change. Say so if that is not known after a few seconds."""
     assert isinstance(outcome, Accepted)
     try:
