@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from playwright.async_api import expect
 
 from swoosh.client.tasks import Ending, Report
-from swoosh.state import Budget, Choice, Unpushed, Usage
+from swoosh.state import Budget, Choice, PoolPause, Unpushed, Usage
 from tests.helpers.system.page import accepted, assert_accessible, visit
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -268,6 +268,18 @@ async def test_the_agents_are_paused_and_resumed(up, page):
         await page.get_by_role("button", name="Resume").click()
         await expect(page.get_by_role("button", name="Pause")).to_be_visible()
         assert not (await board.read()).rules.paused
+
+
+async def test_a_pause_after_an_error_shows_its_reason_and_can_be_ended(up, page):
+    async with up.board() as board:
+        pause = PoolPause("no credit", until_ms=4_102_444_800_000)
+        accepted(await board.announce("claude", "work", seconds=600, available=False, pause=pause))
+        await visit(page, up, "")
+        paused = page.get_by_role("listitem").filter(has_text=re.compile("Until 2100.*no credit"))
+        async with page.expect_response(lambda each: each.request.method == "POST") as answered:
+            await paused.get_by_role("button", name="Try again now").click()
+        assert (await answered.value).ok
+        accepted(await board.announce("claude", "work", seconds=0))
 
 
 @pytest.mark.extended
