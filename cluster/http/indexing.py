@@ -4,14 +4,17 @@ Most of the work is reading each project from the store, so one pass serves all 
 end builds the rest itself.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
+import structlog
 from aiohttp import web
 
 from cluster.node.boards import BoardProjectTracker
 from cluster.node.indexes import LazyProjectIndex
 from cluster.node.node import Node
 from cluster.runtime.clock import compute_seconds_to_next_multiple
+from swoosh.machine import FATAL_ERRORS
 
 CATCH_UP_POLL_SECONDS = 0.05
 READINESS_DELAY_SECONDS_MAX = 4.5
@@ -20,6 +23,8 @@ FEW_PROJECTS = 200
 """A caller hardly notices reading so many, so they neither delay readiness nor start another pass."""
 CHECK_SECONDS = 5.0
 PROJECTS_BETWEEN_PAUSES = 24
+
+_log = structlog.get_logger(__name__)
 
 
 class IndexBuilder:
@@ -57,16 +62,29 @@ class IndexBuilder:
             if self._has_many_changes:
                 await self._index_changed_projects()
             for index in self._indexes:
-                await index.reindex_aging_projects(CHECK_SECONDS)
+                with _log_errors():
+                    await index.reindex_aging_projects(CHECK_SECONDS)
 
     async def _index_changed_projects(self) -> None:
         machine = self._node.machine
         for number, project_id in enumerate(reversed(machine.project_ids()), 1):  # the order of the search for boards
             self._boards.scan_next_project(machine)
             for index in self._indexes:
-                await index.reindex_if_changed(project_id)
+                with _log_errors(project=project_id):
+                    await index.reindex_if_changed(project_id)
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await self._node.clock.sleep(0)
+
+
+@contextmanager
+def _log_errors(**fields: str) -> Iterator[None]:
+    """Keep a bug in an index from ending the node. Every node would meet it, and again after each restart."""
+    try:
+        yield
+    except FATAL_ERRORS:
+        raise
+    except Exception:
+        _log.exception("a project could not be indexed", **fields)
 
 
 INDEX_BUILDER = web.AppKey("index_builder", IndexBuilder)

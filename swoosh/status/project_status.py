@@ -506,6 +506,10 @@ class _ProjectWaitReasonFinder:
         Assume that the proposer is not an operator.
         """
         transition = self._chart.project.transitions[step]
+        try:
+            typed_inputs = msgspec.convert(inputs, find_inputs_type(self._chart, transition))
+        except msgspec.ValidationError as error:  # an older statechart may take other inputs
+            return [str(error)]
         context = Context(
             project=self._id,
             regions=self._regions,
@@ -513,7 +517,7 @@ class _ProjectWaitReasonFinder:
             transition=transition,
             chart_hash=self._chart.hash,
             chart_version=int(self._chart.version),
-            inputs=msgspec.convert(inputs, find_inputs_type(self._chart, transition)),
+            inputs=typed_inputs,
             signer="",
             principal="",
             hlc=self._regions.hlc_last.hlc,

@@ -3,6 +3,7 @@
 import asyncio
 
 import pytest
+from structlog.testing import capture_logs
 
 from cluster.http import indexing
 from cluster.node.boards import BoardProjectTracker
@@ -47,6 +48,17 @@ async def test_one_pass_after_catching_up_leaves_nothing_for_the_first_caller(re
     assert not builder.delays_readiness and projects.ids == ["a", "b", "c"]
     await tasks.read_page(TaskFilter("open"), 0, 10)
     assert {"a", "b"} <= set(read) and len(read) == len(set(read))
+
+
+async def test_a_bug_with_one_project_is_logged_and_the_others_are_indexed(restarted, monkeypatch):
+    node, builder, (projects, _) = restarted
+    reindex = projects._reindex_project
+    monkeypatch.setattr(projects, "_reindex_project", lambda name: 1 / 0 if name == "b" else reindex(name))
+    node.has_caught_up = True
+    with capture_logs() as lines:
+        await pass_time(node, 1)
+    assert not builder.delays_readiness and projects.ids == ["a", "c"]
+    assert [(each["event"], each["project"]) for each in lines] == [("a project could not be indexed", "b")]
 
 
 async def test_readiness_waits_only_a_few_seconds(restarted):

@@ -42,6 +42,7 @@ async def test_a_stored_cluster_replays_is_activated_and_takes_a_step(sample, tm
         cluster.start()
         await cluster.wait_until_ready()
         async with cluster.open_client(admin) as client:
+            assert (await client.get("/projects", counts="true"))["projects"], "each has a status"
             if (await client.health())["chart_hash"] != packaged_chart().hash:
                 activated = await typed("upgrade", "activate", "--wait", *cluster.build_client_options(admin))
                 assert activated.exit_code == 0, activated.output
