@@ -143,7 +143,7 @@ async def test_a_refusal_ends_no_pause_and_a_lost_race_completes_nothing(monkeyp
     assert (seen.rate, seen.refused, seen.pause_ms) == (2 / 5, 2, 3_000)
 
 
-@pytest.mark.slow
+@pytest.mark.extended
 async def test_a_long_load_gives_the_garbage_collector_no_more_work(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its pauses would grow with the run, and count as those of the nodes."""
     sent = 0

@@ -169,6 +169,7 @@ def test_the_sample_turns_its_brief_into_merged_work_and_leaves_nothing(user):
     assert dev.interrupt() == 0 and all(map(has_ended, processes)) and not user.files()
 
 
+@pytest.mark.extended  # CI runs `make demo` itself
 def test_the_demo_loses_its_leader_and_ends_with_the_verdict(user, tmp_path):
     (tmp_path / "bin" / "python3").symlink_to(shutil.which("false"))  # the sample must use the Python of SWOOSH
     demo = user.start("dev", "--demo", "--port", user.port)

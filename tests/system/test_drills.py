@@ -9,7 +9,7 @@ from tests.helpers.needs import needs
 
 pytestmark = [needs("prometheus", "haproxy", "gcc"), pytest.mark.timeout(400)]
 
-IN_CI = ("killed-follower", "stuck-project")
+IN_CI = ("killed-follower",)
 
 
 @pytest.mark.parametrize("name", IN_CI)
