@@ -112,16 +112,7 @@ class RunMonitor:
         self.agents_started.set()
         old = self._recorded_agents.get(status.agent)
         since_ms = old.since_ms if old and old.activity is status.activity else self._now_ms
-        new = LocalAgent(
-            status.agent,
-            status.activity,
-            since_ms,
-            status.task,
-            status.detail,
-            status.reviews,
-            status.cause,
-            status.keeps_failing,
-        )
+        new = status.to_local_agent(since_ms)
         if new.is_halted:
             self._recorded_agents[new.name] = new
         elif not (old and old.is_halted and new.activity is AgentActivity.STOPPED):

@@ -127,16 +127,7 @@ class PageContext:
             return
         self._statuses[status.agent] = status
         since_ms = self.now_ms - round((self.clock.monotonic() - status.since) * 1000)
-        self.agents[status.agent] = LocalAgent(
-            status.agent,
-            status.activity,
-            since_ms,
-            status.task,
-            status.detail,
-            status.reviews,
-            status.cause,
-            status.keeps_failing,
-        )
+        self.agents[status.agent] = status.to_local_agent(since_ms)
         self.agents_changed.set()
         self.agents_changed = asyncio.Event()
 

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from cluster.agents.policy.views.source import AgentActivity
+from cluster.agents.policy.views.source import AgentActivity, LocalAgent
 from swoosh.state import AttemptCause
 
 __all__ = ["AgentActivity", "AgentStatus"]
@@ -26,3 +26,9 @@ class AgentStatus:
     reviews: bool = False
     cause: AttemptCause | None = None
     keeps_failing: bool = False
+
+    def to_local_agent(self, since_ms: int) -> LocalAgent:
+        """Return this status as the board's views show it. ``since_ms`` is in milliseconds since 1970."""
+        return LocalAgent(
+            self.agent, self.activity, since_ms, self.task, self.detail, self.reviews, self.cause, self.keeps_failing
+        )
