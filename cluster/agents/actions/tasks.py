@@ -16,6 +16,7 @@ from cluster.agents.actions.base import (
     require_step_accepted,
 )
 from cluster.agents.policy.issue_notes import build_stop_note
+from cluster.agents.policy.plans.large_phases import replace_closing_task
 from cluster.agents.policy.status.briefs import explain_how_to_overrule
 from cluster.agents.policy.status.result import FOLLOW_UP_SOURCE_PREFIX, list_review_concerns
 from cluster.agents.policy.status.task_wording import describe_task_state
@@ -221,7 +222,7 @@ class DropTaskAction(ActionOnSubject, frozen=True):
 
     A dropped task no longer blocks the tasks that depend on it. So those dependents are stopped or dropped first,
     starting with the last, and no agent can claim a dependent in between. If the action is interrupted, repeating it
-    completes the remaining steps.
+    completes the remaining steps. A plan's next phase still waits for the rest of the task's phase.
 
     ``shown_dependents`` are the tasks about which the person was asked. The action is refused if another one waits.
     """
@@ -239,6 +240,10 @@ class DropTaskAction(ActionOnSubject, frozen=True):
         if waiting:
             require_same_attempt(self.seen, self.task, tasks[self.task])
             self._require_dependents_shown(tasks)
+        if waiting and self.dependents is not DependentTaskHandling.DROP:
+            advice = f"{self.task} is not dropped yet, since the next phase must first be made to wait for other tasks."
+            for revisions in replace_closing_task(self.task, tasks):
+                require_step_accepted(await board.revise(revisions.tasks), advice)
         message = f"{self.task} is dropped."
         progress = ""
         if waiting and self.dependents is DependentTaskHandling.CONTINUE:

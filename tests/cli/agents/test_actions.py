@@ -444,6 +444,14 @@ async def test_an_interrupted_drop_frees_no_task_and_can_be_repeated(chain, monk
     assert states(chain) == "DROPPED DROPPED DROPPED OPEN"
 
 
+async def test_a_phase_still_waits_after_the_closing_task_before_it_is_dropped(project, monkeypatch):
+    monkeypatch.setattr("cluster.agents.policy.plans.large_phases.needs_closing_tasks", lambda *_: True)
+    for name, *after in (["first"], ["closing", "first"], ["next", "closing"]):
+        project.add(name, *after)
+    await DropTaskAction("closing").redact_and_perform(ActionSender(project.board, "click"))
+    assert (await project.board.read()).ready == ["first"]
+
+
 @pytest.mark.slow
 async def test_an_acceptance_command_is_given_changed_and_removed(project):
     await project.command("task", "add", "Export", "--id", TASK, "--acceptance", "make export")

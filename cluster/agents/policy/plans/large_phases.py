@@ -1,27 +1,30 @@
 """Orders the phases of a large plan with a few dependencies for each task, instead of one for each pair of tasks.
 
 A few *closing tasks* of a phase wait for its other tasks, and the next phase waits for the closing tasks. There are
-several, so that they keep agents busy, and so that dropping one does not let the next phase begin.
+several, so that they keep agents busy. Before a person drops the last of them, other tasks of the phase take its place.
 
 Only a task that has not begun can be made to wait. So the closing tasks are chosen for a board, not by a plan's reader.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import batched, pairwise
+from math import ceil
 
 from msgspec.structs import replace
 
 from cluster.agents.policy.plans.model import PlanItem
-from cluster.agents.policy.plans.sync_steps import sort_dependencies_first
+from cluster.agents.policy.plans.sync_steps import PlanSyncStep, build_sync_steps, sort_dependencies_first
+from swoosh import limits
 from swoosh.state import BoardTask, TaskState
 
 _CLOSING_TASKS = 3
 _PART_TASKS = 700
-"""Each part of a larger phase has its own closing tasks, since a task may have only ``DEPENDENCIES_MAX``."""
+"""A larger phase has equal parts with their own closing tasks, since a task may have only ``DEPENDENCIES_MAX``."""
 _OWN_DEPENDENCIES_MAX = 50
 """A task with more has no room to become a closing task."""
 _DIRECT_PAIRS_MAX = 1_000
 _SMALL_PHASE_TASKS = 8
+_UNSTARTED_STATES = (TaskState.OPEN, TaskState.STUCK)
 
 _Graph = dict[str, tuple[str, ...]]
 
@@ -46,6 +49,30 @@ def order_large_phases(
     return [replace(item, after=order.graph[item.id]) if item.is_open else item for item in items]
 
 
+def replace_closing_task(name: str, board: Mapping[str, BoardTask]) -> list[PlanSyncStep]:
+    """Return the steps that keep the next phase waiting when the task ``name`` is dropped. Most tasks need none.
+
+    A board does not mark closing tasks, so they are known by the number of tasks before and after them.
+    """
+    part = board[name].after
+    unbegun = {other: task.after for other, task in board.items() if task.state in _UNSTARTED_STATES and other != name}
+    later = [other for other, task in board.items() if name in task.after]
+    earlier = {*part, *next((unbegun[other] for other in later if other in unbegun), ())}
+    if not (needs_closing_tasks(len(earlier), len(later)) or len(earlier) >= _PART_TASKS // 2):
+        return []
+    unfinished = {each for each in part if not board[each].is_finished}
+    waiting = {other for other, after in unbegun.items() if unfinished.issubset(after)}
+    freed = [
+        other for other in later if other in unbegun and other not in waiting and waiting.isdisjoint(unbegun[other])
+    ]
+    if not freed:
+        return []
+    order = _PhaseOrder({other: task.after for other, task in board.items()}, board, may_revise=True)
+    order.make_wait(freed, part)
+    changed = [other for other, after in unbegun.items() if order.graph[other] != after]
+    return build_sync_steps([], [{"id": other, "after": list(order.graph[other])} for other in changed], order.graph)
+
+
 class _PhaseOrder:
     def __init__(self, graph: _Graph, board: Mapping[str, BoardTask], may_revise: bool) -> None:
         self.graph = graph
@@ -65,9 +92,16 @@ class _PhaseOrder:
         for earlier, later in pairwise(phases[stage] for stage in sorted(phases)):
             awaited = earlier
             if needs_closing_tasks(len(earlier), len(later)):
-                parts = batched(earlier, _PART_TASKS, strict=False)
+                part_count = ceil(len(earlier) / _PART_TASKS)
+                parts = batched(earlier, ceil(len(earlier) / part_count), strict=False)
                 awaited = [name for part in parts for name in self._close_part(part, cannot_close)]
             self._add_dependencies(later, awaited)
+
+    def make_wait(self, names: Iterable[str], part: Sequence[str]) -> None:
+        """Make tasks wait for all of ``part``, through new closing tasks."""
+        cannot_close = self._find_needed_within_stages(part, dict.fromkeys(self.graph, 0))
+        cannot_close |= {name for name in part if len({*self.graph[name], *part}) > limits.DEPENDENCIES_MAX}
+        self._add_dependencies(names, self._close_part(part, cannot_close))
 
     def _find_needed_within_stages(self, names: Iterable[str], stages: Mapping[str, int]) -> set[str]:
         needed = set[str]()
@@ -96,7 +130,7 @@ class _PhaseOrder:
         return closing
 
     def _has_not_begun(self, name: str) -> bool:
-        return name not in self._board or self._board[name].state in (TaskState.OPEN, TaskState.STUCK)
+        return name not in self._board or self._board[name].state in _UNSTARTED_STATES
 
     def _can_be_made_to_wait(self, name: str) -> bool:
         return name not in self._board or (self._may_revise and self._has_not_begun(name))

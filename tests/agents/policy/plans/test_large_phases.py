@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from cluster.agents.plans.markdown import MarkdownDocument
 from cluster.agents.plans.notation import read_checklist
+from cluster.agents.policy.plans.large_phases import replace_closing_task
 from cluster.agents.policy.plans.summary import describe_parsed_plan
 from cluster.agents.policy.plans.sync import PlanSourceCheckout, decide_add_only_sync, decide_plan_sync
 from swoosh import limits
@@ -94,3 +95,34 @@ def test_a_phase_that_is_only_added_waits_for_the_tasks_that_it_cannot_change():
     board = build_board(follow(read_plan(40), {}))
     added = {task["id"]: task for step in decide_add_only_sync([read_plan(40, 40)], board).steps for task in step.tasks}
     assert set(added["p2-0"]["after"]) == set(board)
+
+
+def drop(board, name):
+    for step in replace_closing_task(name, board):
+        board |= {each["id"]: replace(board[each["id"]], after=tuple(each["after"])) for each in step.tasks}
+    board[name] = replace(board[name], state="DROPPED")
+
+
+@pytest.mark.parametrize("sizes", [(40, 26), pytest.param((705, 2), marks=pytest.mark.slow)])
+def test_the_next_phase_waits_however_many_closing_tasks_are_dropped(sizes):
+    plan = read_plan(*sizes)
+    board = build_board(follow(plan, {}), **{"p1-0": "CLAIMED", "p1-1": "MERGED"})
+    for number in reversed(range(sizes[0] - 7, sizes[0])):
+        drop(board, f"p1-{number}")
+        graph = {name: task.after for name, task in board.items()}
+        assert list_awaited(graph, "p2-1", board) >= {f"p1-{each}" for each in range(number)}
+    assert sum(map(len, graph.values())) <= 15 * sum(sizes)
+
+
+def test_the_next_phase_waits_for_running_tasks_if_none_can_become_a_closing_task():
+    states = {f"p1-{number}": "MERGED" if number else "CLAIMED" for number in range(37)}
+    board = build_board(follow(read_plan(40, 40), {}), **states)
+    for number in (37, 38, 39):
+        drop(board, f"p1-{number}")
+    assert board["p2-0"].waits_for(board) == ["p1-0"]
+
+
+def test_dropping_any_other_task_changes_no_dependencies():
+    large, small = (build_board(follow(read_plan(*sizes), {})) for sizes in ((40, 40), (3, 1, 3)))
+    assert replace_closing_task("p1-0", large) == replace_closing_task("p1-39", large) == []
+    assert replace_closing_task("p2-0", small) == []
