@@ -12,7 +12,8 @@ The current time is the timestamp that a log entry would get now, so traffic is 
 module must read committed state only.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from itertools import chain, islice
 from typing import Any
 
 from cluster.runtime.clock import Clock
@@ -22,11 +23,13 @@ from swoosh.facts import LicenseFact, StoredFact
 from swoosh.guards import said
 from swoosh.hlc import duration_text
 from swoosh.machine import Applied, Machine
+from swoosh.proposal import DEFAULT_PROJECT
 from swoosh.regions.license import compute_outbound_deadline_ms, explain_lapsed_license, is_license_active
 from swoosh.state import ProjectRegions
 
 LICENSE_NO_END_MS = 253_370_764_800_000
 """A license without an end is valid until this time, the first day of 9999, which every release can read and show."""
+PROJECTS_SEARCHED_AT_ONCE = 32
 _UNLICENSED_PHASES = ("NONE", "EXPIRED")
 _LICENSE_GRANTED_TRANSITION = "BOOT_LICENSE_GRANTED"
 
@@ -42,8 +45,9 @@ class LicenseGate:
         self._clock = clock
         self._earlier = earlier
         self._phases = RegionSummaries(lambda regions: (regions.lifecycle.phase == "TERMINATED", regions.license.phase))
-        self._was_licensed: bool | None = None
-        """Whether some project was ever licensed; a project never leaves LICENSED again. None until first asked."""
+        self._was_licensed = False
+        """Whether some project is known to have been licensed; a project never leaves LICENSED again."""
+        self._unsearched: Iterator[str] | None = None
 
     def on_applied(self, applied: Applied) -> None:
         """Remember whether the ``applied`` entry grants a project license.
@@ -146,11 +150,15 @@ class LicenseGate:
         return f"the license of {project_id} is in phase {phase}"
 
     def _was_any_project_licensed(self) -> bool:
-        if self._was_licensed is None:
-            projects = map(self._machine.read_outline, self._machine.project_ids())
+        """Search a few more projects. Traffic stays blocked until one is found, which is nearly always the first."""
+        if self._unsearched is None:
+            self._unsearched = chain([DEFAULT_PROJECT], self._machine.project_ids())
+        if not self._was_licensed:
             self._was_licensed = any(
-                isinstance(project.regions, ProjectRegions) and project.regions.boot.licensed
-                for project in projects
-                if project is not None
+                map(self._was_project_licensed, islice(self._unsearched, PROJECTS_SEARCHED_AT_ONCE))
             )
         return self._was_licensed
+
+    def _was_project_licensed(self, project_id: str) -> bool:
+        project = self._machine.read_outline(project_id)
+        return project is not None and isinstance(project.regions, ProjectRegions) and project.regions.boot.licensed

@@ -68,6 +68,17 @@ def test_all_projects_are_searched_only_once(house: House) -> None:
         assert house.gate.get_block_reason() is None
 
 
+def test_one_call_searches_only_a_few_projects(house, monkeypatch):
+    monkeypatch.setattr("cluster.network.license_gate.PROJECTS_SEARCHED_AT_ONCE", 2)
+    house.say()
+    house.propose("PROJECT_CREATED", "zoo", brief="b")
+    house.propose("BOOT_CONFIGURED", "zoo", chart_hash=house.solo.chart.hash)
+    house.propose("BOOT_LICENSE_GRANTED", "zoo")
+    restarted = LicenseGate(house.solo.machine, house.clock)
+    assert restarted.get_block_reason() is not None
+    assert restarted.get_block_reason() is None
+
+
 def test_a_project_needs_its_own_license_for_outbound_traffic(house: House) -> None:
     house.license_default()
     assert house.gate.get_block_reason("atlas") == "atlas is not a project of this cluster"
