@@ -16,9 +16,10 @@ must never keep anything that the next leader would miss: a new leader invites a
 
 import math
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from itertools import count
+from heapq import heappop, heappush
+from itertools import count, islice
 from typing import Any, NamedTuple
 
 import msgspec
@@ -28,10 +29,9 @@ from cluster.common.received_text import sanitize_text
 from cluster.network.outbound import OutboundBlocked, OutboundCall, OutboundClient, RemoteSystemBusy, UnreachableError
 from cluster.providers.agent_discovery import AgentDiscovery
 from cluster.providers.offer_queue import Offer, OfferQueue, Recipient
-from cluster.providers.provider import LeaderTermContext, is_due_for_renewal
+from cluster.providers.provider import LeaderTermContext, compute_renewal_time_ms
 from cluster.providers.role_profiles import RoleProfile, resolve_role_profile
 from cluster.providers.task_pool import ProviderTaskPool
-from cluster.providers.watchlist import ProjectWatchlist
 from cluster.providers.whoosh_settings import (
     WHOOSH_PRINCIPAL_PREFIX,
     WhooshSettings,
@@ -50,10 +50,11 @@ from swoosh.merkle import MerkleMap
 from swoosh.outcome import FactAccepted, Refused
 from swoosh.reducer import explain_closed_gate
 from swoosh.regions.council import build_council_poll, list_claimable_roles
-from swoosh.state import Identity, ProjectOutline, ProjectRegions
+from swoosh.state import ProjectOutline, ProjectRegions
 
 POLL_SECONDS = 0.25
 PROJECTS_BETWEEN_PAUSES = 16
+RECHECKS_PER_POLL = 16
 OFFERS_BETWEEN_PAUSES = 8
 TIMEOUT_SECONDS = 5.0
 OFFERS_PER_POLL, RENEWALS_PER_POLL = 32, 16
@@ -85,10 +86,31 @@ class FormingCouncil(NamedTuple):
         """Return the number of the council's current election within its project."""
         return self.regions.council.election
 
-    def is_past_deadline(self, now_ms: int) -> bool:
-        """Return whether the deadline for forming the council has passed."""
+    @property
+    def deadline_ms(self) -> int:
+        """Return the deadline for forming the council, or 0 if it has none."""
         formation = self.regions.council.formation
-        return formation is not None and 0 < formation.until_ms <= now_ms
+        return formation.until_ms if formation else 0
+
+
+class _Timetable:
+    """Holds the earliest time that was asked for each name."""
+
+    def __init__(self) -> None:
+        self._times: dict[str, int] = {}
+        self._heap: list[tuple[int, str]] = []
+
+    def add(self, name: str, at_ms: int) -> None:
+        if at_ms < self._times.get(name, math.inf):
+            self._times[name] = at_ms
+            heappush(self._heap, (at_ms, name))
+
+    def take_due(self, now_ms: int) -> Iterator[str]:
+        while self._heap and self._heap[0][0] <= now_ms:
+            at_ms, name = heappop(self._heap)
+            if self._times.get(name) == at_ms:
+                del self._times[name]
+                yield name
 
 
 class AgentInviter:
@@ -111,13 +133,22 @@ class AgentInviter:
 
     def _reset_for_new_term(self) -> None:
         """Forget everything from an earlier term, because a new leader may rely only on committed state."""
-        self._watched = ProjectWatchlist()
+        self._changed_projects: dict[str, None] = {}
+        self._forming: dict[str, None] = {}
+        self._to_recheck: dict[str, None] = {}
+        """The forming councils whose open roles may have changed although their projects have not."""
+        self._deadlines = _Timetable()
         self._previous_facts: MerkleMap[StoredFact] = MerkleMap()
-        self._agent_facts: dict[str, StoredFact] = {}
-        self._live_agents: list[StoredFact] = []
-        self._live_until_ms = 0.0
+        self._agents_by_fact_key: dict[str, str] = {}
+        self._live_urls: dict[str, str | None] = {}
+        """The base URL of each agent whose unexpired fact has an address."""
+        self._expiring: dict[str, None] = {}
+        self._agent_reviews = _Timetable()
         self._identities: object = None
+        self._chart: object = None
+        self._polled_ms = 0
         self._discovered: list[str] = []
+        self._only_discovered: dict[str, Recipient] = {}
         self._offers = OfferQueue()
         self._offer_numbers = count()
         self._last_offer: tuple[dict[str, Any], bytes] | None = None
@@ -131,7 +162,7 @@ class AgentInviter:
         pool, lookups = (ProviderTaskPool(leadership.clock, self._entropy, concurrency=math.inf) for _ in range(2))
         discovery = AgentDiscovery(self._whoosh.discover, self._outside)
         self._reset_for_new_term()
-        self._watched.mark_active(leadership.machine.project_ids())
+        self._changed_projects = dict.fromkeys(leadership.machine.project_ids())
         leadership.on_applied.append(self._on_applied)
         try:
             while True:
@@ -150,18 +181,19 @@ class AgentInviter:
 
     def _on_applied(self, applied: Applied) -> None:
         """Watch the projects that a log entry has changed, because they may have started to form a council."""
-        self._watched.mark_active(record.project for record, _ in applied.records)
+        self._changed_projects.update((record.project, None) for record, _ in applied.records)
 
     # --- scheduling requests ------------------------------------------------------------------------------------------
 
     async def _start_due_requests(
         self, leadership: LeaderTermContext, pool: ProviderTaskPool, discovered: list[str]
     ) -> None:
-        if self._update_live_agents(leadership) or discovered != self._discovered:
-            self._discovered = list(discovered)
-            endpoints = _merge_endpoints(self._live_agents, discovered)
-            self._offers.set_recipients(_describe_recipients(endpoints, leadership.registry.cluster.identities.entries))
-        for number, project_id in enumerate(self._watched.select_projects_for_pass(), 1):
+        is_all_outdated = self._note_shared_changes(leadership)
+        self._update_recipients(leadership, discovered, is_all_outdated=is_all_outdated)
+        if is_all_outdated:
+            self._to_recheck |= self._forming
+        for number, project_id in enumerate(self._take_projects_to_check(leadership.now_ms), 1):
+            self._to_recheck.pop(project_id, None)
             if forming := self._find_council_to_fill(leadership, project_id):
                 self._offers.open_election(project_id, forming.election_number)
             else:
@@ -169,9 +201,14 @@ class AgentInviter:
             if number % PROJECTS_BETWEEN_PAUSES == 0:
                 await leadership.clock.sleep(0)  # let callers go first
         if self._errors:  # keep an error only as long as a later request to that agent can clear it
-            contacted = _merge_endpoints(self._live_agents, discovered if self._offers else [])
-            self._errors = {agent: error for agent, error in self._errors.items() if agent in contacted}
-        renewals = dict(self._plan_agent_health_checks(leadership))
+            invited = self._only_discovered if self._offers else {}
+            self._errors = {
+                agent: error for agent, error in self._errors.items() if agent in self._live_urls or agent in invited
+            }
+        renewals = {
+            f"health of {agent}": partial(self._renew_fact_if_agent_healthy, leadership, agent)
+            for agent in self._expiring
+        }
         pool.forget_tasks_except(renewals)
         for name in pool.select_due_tasks(renewals)[:RENEWALS_PER_POLL]:
             pool.start_if_due(name, renewals[name])
@@ -181,60 +218,90 @@ class AgentInviter:
                 await leadership.clock.sleep(0)
         self._last_offer = None  # the policy for secrets may change
 
-    def _update_live_agents(self, leadership: LeaderTermContext) -> bool:
-        """List the unexpired facts of agents that have reported an address. Return False if nothing has changed."""
-        registry = leadership.registry
-        facts = registry.facts.entries
+    def _note_shared_changes(self, leadership: LeaderTermContext) -> bool:
+        """Return whether the keys or the statechart have changed since the last poll, or the clock has gone back."""
+        identities = leadership.registry.cluster.identities
+        chart = leadership.machine.chart
         now_ms = leadership.now_ms
-        has_changed = registry.cluster.identities is not self._identities or now_ms >= self._live_until_ms
+        has_changed = identities is not self._identities or chart is not self._chart or now_ms < self._polled_ms
+        self._identities = identities
+        self._chart = chart
+        self._polled_ms = now_ms
+        return has_changed
+
+    def _update_recipients(
+        self, leadership: LeaderTermContext, discovered: list[str], *, is_all_outdated: bool
+    ) -> None:
+        """Review the agents whose facts have changed or aged. One that was only discovered goes by its URL."""
+        agents = set(self._agent_reviews.take_due(leadership.now_ms))
+        facts = leadership.registry.facts.entries
         for key, fact in facts.iter_changes_since(self._previous_facts):
-            if fact is None:
-                has_changed |= self._agent_facts.pop(key, None) is not None
-            elif fact.kind == "agent":
-                has_changed = True
-                self._agent_facts[key] = fact
+            if fact is None and key in self._agents_by_fact_key:
+                agents.add(self._agents_by_fact_key.pop(key))
+            elif fact is not None and fact.kind == "agent":
+                self._agents_by_fact_key[key] = fact.subject
+                agents.add(fact.subject)
         self._previous_facts = facts
-        self._identities = registry.cluster.identities
-        if not has_changed:
-            return False
-        identities = registry.cluster.identities.entries
-        live = []
-        for fact in self._agent_facts.values():
-            identity = identities.get(fact.subject)
-            is_live = now_ms < fact.expires_at and registry.get_newest_fact("agent", fact.subject) is not None
-            if is_live and fact.body.get("endpoint") and (identity is None or not identity.revoked):
-                live.append(fact)
-        self._live_agents = sorted(live, key=lambda fact: fact.subject)
-        self._live_until_ms = min((fact.expires_at for fact in live), default=math.inf)
-        return True
+        if is_all_outdated:
+            agents.update(self._agents_by_fact_key.values())
+        changes = {agent: self._review_agent(leadership, agent) for agent in sorted(agents)}
+        if (changes and discovered) or discovered != self._discovered:
+            self._discovered = list(discovered)
+            registered = set(self._live_urls.values())
+            changes |= dict.fromkeys(self._only_discovered)
+            self._only_discovered = {
+                url: Recipient(url, url, ALL_PROJECTS) for url in discovered if url not in registered
+            }
+            changes |= self._only_discovered
+        self._offers.update_recipients(changes)
 
-    def _plan_agent_health_checks(
-        self, leadership: LeaderTermContext
-    ) -> Iterator[tuple[str, Callable[[], Awaitable[float]]]]:
-        """Yield a health check for each agent whose fact expires soon, paired with the check's name in the task pool.
+    def _review_agent(self, leadership: LeaderTermContext, agent: str) -> Recipient | None:
+        """Return an agent as a recipient if it is alive and has an address, and plan its health checks.
 
-        Agents that have a key of their own are left out, because they renew their facts themselves.
+        Agents that have a key of their own get no checks, because they renew their facts themselves.
         """
         now_ms = leadership.now_ms
-        for fact in self._live_agents:
-            if fact.subject.startswith(WHOOSH_PRINCIPAL_PREFIX) and is_due_for_renewal(fact, now_ms):
-                yield f"health of {fact.subject}", partial(self._renew_fact_if_agent_healthy, leadership, fact.subject)
+        fact = leadership.registry.get_newest_fact("agent", agent)
+        identity = leadership.registry.cluster.identities.entries.get(agent)
+        self._expiring.pop(agent, None)
+        if (
+            fact is None
+            or now_ms >= fact.expires_at
+            or not fact.body.get("endpoint")
+            or (identity and identity.revoked)
+        ):
+            self._live_urls.pop(agent, None)
+            return None
+        self._live_urls[agent] = parse_base_url(fact.body["endpoint"])
+        renewal_ms = compute_renewal_time_ms(fact)
+        if now_ms >= renewal_ms and agent.startswith(WHOOSH_PRINCIPAL_PREFIX):
+            self._expiring[agent] = None
+        self._agent_reviews.add(agent, renewal_ms if now_ms < renewal_ms else fact.expires_at)
+        return Recipient(agent, fact.body["endpoint"], compute_key_scope(identity) if identity else ALL_PROJECTS)
+
+    def _take_projects_to_check(self, now_ms: int) -> list[str]:
+        """Return the changed projects, and a few of the councils that must be checked again."""
+        self._to_recheck |= dict.fromkeys(self._deadlines.take_due(now_ms))
+        due = self._changed_projects | dict.fromkeys(islice(self._to_recheck, RECHECKS_PER_POLL))
+        self._changed_projects = {}
+        return list(due)
 
     def _find_council_to_fill(self, leadership: LeaderTermContext, project_id: str) -> FormingCouncil | None:
-        """Return the project's council if agents should be invited to it now, and otherwise None.
-
-        A project that is not forming a council is not checked again until it changes, and any other only now and then.
-        """
+        """Return the project's council if agents should be invited to it now, and otherwise None."""
         forming = find_forming_council(leadership, project_id)
         if forming is None:
-            self._watched.drop(project_id)
+            self._forming.pop(project_id, None)
             self._expired_elections.pop(project_id, None)
             return None
-        self._watched.mark_idle(project_id)
-        if forming.roles and forming.is_past_deadline(leadership.now_ms):
+        self._forming[project_id] = None
+        if not forming.roles:
+            return None
+        if 0 < forming.deadline_ms <= leadership.now_ms:
             self._log_missed_deadline(forming)
             return None
-        return forming if forming.roles else None
+        if forming.deadline_ms:
+            self._deadlines.add(project_id, forming.deadline_ms)
+        return forming
 
     def _log_missed_deadline(self, forming: FormingCouncil) -> None:
         project_id = forming.project.id
@@ -320,21 +387,6 @@ class AgentInviter:
             _log.warning("agent is not reached", agent=agent, reason=reason)
         self._errors[agent] = reason
         return False
-
-
-def _merge_endpoints(registered: list[StoredFact], discovered: list[str]) -> dict[str, str]:
-    """Return the endpoints of registered and discovered agents, keyed by principal.
-
-    An agent that was only discovered has no principal yet, so its endpoint is also its key.
-    """
-    endpoints = {fact.subject: fact.body["endpoint"] for fact in registered}
-    registered_urls = set(map(parse_base_url, endpoints.values())) if discovered else ()
-    return endpoints | {endpoint: endpoint for endpoint in discovered if endpoint not in registered_urls}
-
-
-def _describe_recipients(endpoints: Mapping[str, str], identities: Mapping[str, Identity]) -> dict[str, Recipient]:
-    scopes = {agent: compute_key_scope(identity) for agent in endpoints if (identity := identities.get(agent))}
-    return {agent: Recipient(agent, url, scopes.get(agent, ALL_PROJECTS)) for agent, url in endpoints.items()}
 
 
 def _summarize_errors(errors: Mapping[str, str]) -> str:

@@ -3,9 +3,11 @@
 Each agent gets each council's offer, so there can be a million of them. Taking the next few must not look at the rest.
 """
 
+from bisect import bisect_left, bisect_right
 from collections import Counter, deque
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from operator import itemgetter
 from typing import NamedTuple
 
 from cluster.security.permissions import ProjectScope
@@ -27,7 +29,9 @@ class Recipient(NamedTuple):
 class Election:
     project: str
     number: int
-    unasked: deque[Recipient] = field(default_factory=deque)
+    asked_serial: int = 0
+    """The recipients up to this serial number have had their first offer, or are ``postponed``."""
+    postponed: deque[Recipient] = field(default_factory=deque)
 
 
 class Offer(NamedTuple):
@@ -45,32 +49,44 @@ class OfferQueue:
         self._elections: dict[str, Election] = {}
         self._with_unasked: dict[Election, None] = {}
         self._recipients: dict[str, Recipient] = {}
+        self._roster: list[tuple[int, Recipient]] = []
+        """Lists the recipients by their serial numbers, so that no election needs a list of its own."""
+        self._serials: dict[str, int] = {}
+        self._last_serial = 0
         self._repeats: deque[tuple[float, Offer]] = deque()
         self._open_requests = Counter[str]()
 
     def __bool__(self) -> bool:
         return bool(self._elections)
 
-    def set_recipients(self, recipients: Mapping[str, Recipient]) -> None:
-        new = [each for agent, each in recipients.items() if self._recipients.get(agent) != each]
-        self._recipients = {agent: each for agent, each in self._recipients.items() if recipients.get(agent) == each}
-        self._recipients |= {each.agent: each for each in new}
-        for election in self._elections.values() if new else ():
-            election.unasked.extend(new)
-            self._with_unasked[election] = None
+    def update_recipients(self, changes: Mapping[str, Recipient | None]) -> None:
+        """Add or replace the recipients of these agents, and remove those with None."""
+        last_serial = self._last_serial
+        for agent, recipient in changes.items():
+            if self._recipients.get(agent) == recipient:
+                continue
+            if self._recipients.pop(agent, None):
+                del self._roster[bisect_left(self._roster, self._serials.pop(agent), key=itemgetter(0))]
+            if recipient:
+                self._last_serial += 1
+                self._recipients[agent] = recipient
+                self._serials[agent] = self._last_serial
+                self._roster.append((self._last_serial, recipient))
+        if self._last_serial != last_serial:
+            self._with_unasked |= dict.fromkeys(self._elections.values())
 
     def open_election(self, project: str, number: int) -> None:
         """Offer a project's roles, unless that election is known."""
         known = self._elections.get(project)
         if known is None or known.number != number:
             self.close_election(project)
-            election = self._elections[project] = Election(project, number, deque(self._recipients.values()))
+            election = self._elections[project] = Election(project, number)
             self._with_unasked[election] = None
 
     def close_election(self, project: str) -> None:
         if election := self._elections.pop(project, None):
             self._with_unasked.pop(election, None)
-            election.unasked.clear()
+            election.postponed.clear()
 
     def take_due(self, now: float, limit: int) -> list[Offer]:
         """Take up to ``limit`` offers, for each of which the caller must call ``finish``."""
@@ -86,7 +102,7 @@ class OfferQueue:
             if len(taken) == limit or examined == _EXAMINED_MAX:
                 break
         for election, recipient in postponed:
-            election.unasked.append(recipient)
+            election.postponed.append(recipient)
             self._with_unasked.pop(election, None)
             self._with_unasked[election] = None
         return taken
@@ -101,8 +117,11 @@ class OfferQueue:
 
     def _pop_due(self, now: float) -> Iterator[Offer]:
         for election in list(self._with_unasked):
-            while election.unasked:
-                yield Offer(election, election.unasked.popleft())
+            while (place := bisect_right(self._roster, election.asked_serial, key=itemgetter(0))) < len(self._roster):
+                election.asked_serial, recipient = self._roster[place]
+                yield Offer(election, recipient)
+            while election.postponed:
+                yield Offer(election, election.postponed.popleft())
             del self._with_unasked[election]
         while self._repeats and self._repeats[0][0] <= now:
             yield self._repeats.popleft()[1]

@@ -320,4 +320,9 @@ def describe_fact_refusal(kind: str, answer: Answer | None) -> str | None:
 
 def is_due_for_renewal(fact: StoredFact, now_ms: int) -> bool:
     """Return whether two thirds of a fact's lifetime are over, so that it should be renewed."""
-    return now_ms >= fact.observed_at + (fact.expires_at - fact.observed_at) * 2 // 3
+    return now_ms >= compute_renewal_time_ms(fact)
+
+
+def compute_renewal_time_ms(fact: StoredFact) -> int:
+    """Return the time from which a fact is due for renewal."""
+    return fact.observed_at + (fact.expires_at - fact.observed_at) * 2 // 3

@@ -6,6 +6,7 @@ import socket
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, NamedTuple
+from unittest.mock import Mock
 from urllib.parse import urlsplit
 
 import msgspec
@@ -720,3 +721,16 @@ async def test_without_a_license_no_name_is_looked_up() -> None:
 def test_an_entry_that_is_no_address_is_refused(entry: str) -> None:
     [fault] = WhooshSettings(discover=("Tasks.stack_chorus:80", "[::1]:80", "https://a.test", entry)).faults()
     assert fault.startswith("whoosh.discover: entry 4 must be host:port")
+
+
+async def test_a_poll_examines_only_what_has_changed(street, monkeypatch):
+    street.register("ada", "bob")
+    street.form()
+    async with street.running():
+        await street.pass_time()
+        monkeypatch.setattr(street.provider, "_review_agent", Mock(wraps=street.provider._review_agent))
+        monkeypatch.setattr(street.provider, "_find_council_to_fill", Mock())
+        street.register("ada", status="busy")
+        await street.pass_time(2)
+        assert street.provider._review_agent.call_count == 1
+        street.provider._find_council_to_fill.assert_not_called()

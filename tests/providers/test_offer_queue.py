@@ -17,11 +17,11 @@ def describe(**endpoints):
 
 def test_first_offers_come_before_repeats_and_a_changed_agent_is_asked_at_once():
     queue = OfferQueue()
-    queue.set_recipients(describe(ada="a", bob="b"))
+    queue.update_recipients(describe(ada="a", bob="b"))
     queue.open_election("p", 1)
     assert take(queue, 0) == [("p", "ada"), ("p", "bob")]
     queue.open_election("p", 1)
-    queue.set_recipients(describe(ada="a", bob="moved"))
+    queue.update_recipients(describe(ada="a", bob="moved"))
     assert take(queue, 1) == [("p", "bob")]
     queue.open_election("q", 1)
     assert take(queue, 30) == [("q", "ada"), ("q", "bob"), ("p", "ada")]
@@ -32,7 +32,16 @@ def test_first_offers_come_before_repeats_and_a_changed_agent_is_asked_at_once()
 def test_an_agent_gets_an_offer_once_it_may_read_the_project():
     queue = OfferQueue()
     queue.open_election("p", 1)
-    queue.set_recipients({"ada": Recipient("ada", "a", ProjectScope(frozenset({"q"})))})
+    queue.update_recipients({"ada": Recipient("ada", "a", ProjectScope(frozenset({"q"})))})
     assert take(queue, 0) == []
-    queue.set_recipients(describe(ada="a"))
+    queue.update_recipients(describe(ada="a"))
     assert take(queue, 0) == [("p", "ada")]
+
+
+def test_agents_that_have_left_delay_no_offer(monkeypatch):
+    monkeypatch.setattr("cluster.providers.offer_queue._EXAMINED_MAX", 1)
+    queue = OfferQueue()
+    queue.update_recipients(describe(ada="a", bob="b"))
+    queue.open_election("p", 1)
+    queue.update_recipients({"ada": None})
+    assert take(queue, 0) == [("p", "bob")]
