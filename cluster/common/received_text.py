@@ -8,6 +8,7 @@ import unicodedata
 from itertools import filterfalse
 
 _COMBINING_MARKS_MAX = 30
+_CHARS_AT_ONCE = 32_768
 _CONTROLS = "\x00-\x08\x0b-\x1f\x7f-\x9f"
 _DIRECTION_OVERRIDES = "\u202a-\u202e\u2066-\u2069"
 _TAGS = "\U000e0000-\U000e007f"
@@ -41,8 +42,13 @@ def sanitize_text(value: str) -> str:
 
 def find_invisible_characters(text: str) -> str:
     """Return the distinct format characters of a text, such as zero-width spaces and joiners."""
-    unprintable = () if text.isascii() else set(filterfalse(str.isprintable, text))
+    unprintable = () if text.isascii() else filterfalse(str.isprintable, _find_distinct_characters(text))
     return "".join(sorted(each for each in unprintable if unicodedata.category(each) == "Cf"))
+
+
+def _find_distinct_characters(text: str) -> set[str]:
+    """Read the text in pieces, because no other thread can run during a single call of ``set``."""
+    return set[str]().union(*(set(text[at : at + _CHARS_AT_ONCE]) for at in range(0, len(text), _CHARS_AT_ONCE)))
 
 
 def _limit_combining_marks(text: str) -> str:
@@ -51,6 +57,6 @@ def _limit_combining_marks(text: str) -> str:
     Unicode normalisation sorts these marks. The limit is needed because the time for that grows with the square of
     their number.
     """
-    others = set(filterfalse(str.isalpha, text))
+    others = filterfalse(str.isalpha, _find_distinct_characters(text))
     marks = "".join(sorted(each for each in others if unicodedata.combining(unicodedata.normalize("NFD", each)[0])))
     return re.sub(f"([{marks}]{{{_COMBINING_MARKS_MAX}}})[{marks}]+", r"\1", text) if marks else text

@@ -23,6 +23,7 @@ from cluster.node.node import Node
 from cluster.security.permissions import Permission
 from swoosh import state
 from swoosh.board_council import BoardCouncil
+from swoosh.client.task_index import get_task_index
 from swoosh.client.tasks import FullBoardSnapshot
 from swoosh.council_description import build_board_council
 from swoosh.errors import Malformed
@@ -90,7 +91,10 @@ async def get_board_excerpt(request: web.Request) -> web.Response:
         raise Malformed(f"tasks: expected at most {NAMED_MAX} ids, got {len(names)}")
     project = await read_requested_project_with_board(request)
     as_of = _build_node_fields(request)
-    pieces = encode_board_excerpt(await load_board_snapshot(request.app, project), project, names, each, as_of)
+    snapshot = await load_board_snapshot(request.app, project)
+    if each:
+        await prepare_start_order(request.app, snapshot)
+    pieces = encode_board_excerpt(snapshot, project, names, each, as_of)
     return responses.build_encoded_json_response(build_whole_or_streamed_body(request.app[NODE_APP_KEY].clock, pieces))
 
 
@@ -130,6 +134,13 @@ async def load_board_snapshot(
     if project.id not in app[NODE_APP_KEY].machine.cache:  # it was evicted meanwhile
         app[INDEXED_BOARDS].forget(project.id)
     return snapshot
+
+
+async def prepare_start_order(app: web.Application, snapshot: FullBoardSnapshot) -> None:
+    """Rank a board's tasks in slices, before a response lists open tasks. Otherwise that would do it in one piece."""
+    tasks = snapshot.board.tasks
+    sleep = app[NODE_APP_KEY].clock.sleep
+    await run_with_event_loop_pauses(get_task_index(tasks).rank_in_steps(tasks), sleep)
 
 
 async def scan_projects_with_boards(app: web.Application) -> BoardProjectTracker:

@@ -5,9 +5,9 @@ committed state is shown. A large state is written in slices, and other requests
 immutable, all slices show the same state.
 """
 
-from collections.abc import AsyncIterator, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 from aiohttp import web
@@ -144,6 +144,26 @@ def build_whole_or_streamed_body(clock: Clock, pieces: Iterable[bytes]) -> bytes
     slices = _join_into_slices(pieces)
     first, second = next(slices), next(slices, None)
     return first if second is None else _stream_slices(clock, chain((first, second), slices))
+
+
+def build_list_response(
+    node: Node, fields: Mapping[str, Any], name: str, rows: Iterable[Mapping[str, Any]]
+) -> web.Response:
+    """Build a response with the ``fields``, and the list ``name``.
+
+    Each of its ``rows`` is built when it is sent, so that long rows never fill the memory.
+    """
+    return responses.build_encoded_json_response(
+        build_whole_or_streamed_body(node.clock, _encode_list(fields, name, rows))
+    )
+
+
+def _encode_list(fields: Mapping[str, Any], name: str, rows: Iterable[Mapping[str, Any]]) -> Iterator[bytes]:
+    yield msgspec.json.encode({**fields, name: []}).removesuffix(b"]}")
+    for position, row in enumerate(rows):
+        separator = b"," if position > 0 else b""
+        yield separator + msgspec.json.encode(row)
+    yield b"]}"
 
 
 def _join_into_slices(pieces: Iterable[bytes]) -> Iterator[bytes]:

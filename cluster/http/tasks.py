@@ -5,6 +5,7 @@ A project has a board, or a plan that its council has locked. Either may have th
 index of a board's tasks. The tasks of a plan are counted in slices, and other requests are served in between.
 """
 
+from collections.abc import Mapping
 from heapq import nsmallest
 from typing import Any
 
@@ -16,6 +17,7 @@ from cluster.http import responses
 from cluster.http.authorisation import requires
 from cluster.http.board import (
     load_board_snapshot,
+    prepare_start_order,
     read_requested_project_with_board,
 )
 from cluster.http.bodies.board import (
@@ -24,6 +26,7 @@ from cluster.http.bodies.board import (
     list_first_tasks_per_state,
 )
 from cluster.http.request import NODE_APP_KEY, build_read_origin_fields, parse_int_parameter
+from cluster.http.state import build_list_response
 from cluster.runtime.clock import Clock
 from cluster.security.permissions import Permission
 from swoosh import state
@@ -53,19 +56,22 @@ async def get_tasks(request: web.Request) -> web.Response:
     has_board = "Tasks" in project.region_hashes
     as_of = build_read_origin_fields(request)
     if has_board:
-        board = (await load_board_snapshot(request.app, project)).board
+        snapshot = await load_board_snapshot(request.app, project)
+        if each:
+            await prepare_start_order(request.app, snapshot)
+        board = snapshot.board
         counts = count_tasks_by_state(board)
         removed = board.totals.removed
-        rows = [_build_board_task_row(name, regions.tasks) for name in list_first_tasks_per_state(board, each)[:limit]]
+        rows = (_build_board_task_row(name, board.tasks) for name in list_first_tasks_per_state(board, each)[:limit])
     else:
         plan = regions.execution.tasks
         groups = await _group_tasks_by_state(plan, request.app[NODE_APP_KEY].clock)
         first = [name for group in groups.values() for name in nsmallest(each, group)]
         counts = {name: len(group) for name, group in groups.items()}
         removed = 0
-        rows = [{"id": name, **msgspec.to_builtins(plan[name])} for name in first[:limit]]
-    numbers = {"counts": counts, "removed": removed}
-    return responses.build_ok_response({"project": project.id, "board": has_board, **numbers, "tasks": rows, **as_of})
+        rows = ({"id": name, **msgspec.to_builtins(plan[name])} for name in first[:limit])
+    fields = {"project": project.id, "board": has_board, "counts": counts, "removed": removed, **as_of}
+    return build_list_response(request.app[NODE_APP_KEY], fields, "tasks", rows)
 
 
 @routes.get("/council/tasks")
@@ -94,12 +100,12 @@ async def _group_tasks_by_state(plan: MerkleMap[state.Task], clock: Clock) -> di
     return groups
 
 
-def _build_board_task_row(name: str, board: state.Tasks) -> dict[str, Any]:
+def _build_board_task_row(name: str, tasks: Mapping[str, state.BoardTask]) -> dict[str, Any]:
     """Build the `GET /tasks` row of the board's task ``name``, without the task's text.
 
     Add the dependencies that the task waits for and, if the task is merged, the status of its check.
     """
-    task = board.entries[name]
+    task = tasks[name]
     row = msgspec.to_builtins(msgspec.structs.replace(task, text=""))
     merged = {"CheckStatus": get_merged_check_status(task)} if task.state == state.TaskState.MERGED else {}
-    return {"id": name, **row, "WaitsFor": task.waits_for(board.entries), **merged}
+    return {"id": name, **row, "WaitsFor": task.waits_for(tasks), **merged}

@@ -17,6 +17,7 @@ from cluster.http import earlier, responses
 from cluster.http.authorisation import requires
 from cluster.http.board import (
     load_board_snapshot,
+    prepare_start_order,
     read_requested_project_with_board,
     scan_projects_with_boards,
 )
@@ -71,6 +72,8 @@ async def get_board_view(request: web.Request) -> web.Response:
     project = await (_read_past_board_project(request) if is_earlier else read_requested_project_with_board(request))
     now_ms = HLC.parse(project.regions.hlc_last.hlc).ms if is_earlier else node.clock.wall_us() // 1000
     snapshot = await load_board_snapshot(request.app, project, at_ms=now_ms if is_earlier else None)
+    if request.path == "/view/board":
+        await prepare_start_order(request.app, snapshot)
     source = BoardViewInputs(
         project.id, snapshot, now_ms, names=_PrincipalNames(node.machine.registry.cluster.identities.entries)
     )

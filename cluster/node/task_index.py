@@ -8,6 +8,7 @@ import zlib
 from collections import Counter, defaultdict
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from functools import partial
+from operator import attrgetter
 from typing import NamedTuple
 
 import msgspec
@@ -126,14 +127,20 @@ class _UpdatableLists:
         self.removed += new.results.removed - old.results.removed
         for location in TaskLocation:
             tasks = location.get_tasks(new)
-            keys = {TaskKey(name, location) for name, _ in tasks.iter_changes_since(location.get_tasks(old))}
+            keys = set[TaskKey]()
+            for name, _ in tasks.iter_changes_since(location.get_tasks(old)):
+                keys.add(TaskKey(name, location))
+                yield
             if not (tasks or keys):
                 continue
-            keys.update(*(self._dependents.get(key, ()) for key in keys))
+            keys.update(*filter(None, map(self._dependents.get, keys)))
             takes_claims = _are_tasks_claimable(chart, after, location)
             if takes_claims != _are_tasks_claimable(chart, before, location):
-                keys.update(TaskKey(name, location) for name, _ in tasks.iter_matching(_is_task_open))
-            for key in sorted(keys):
+                for name, task in tasks.entries():
+                    if _is_task_open(task):
+                        keys.add(TaskKey(name, location))
+                    yield
+            for key in sorted(keys, key=attrgetter("name")):
                 self._reindex_task(key, old, new, takes_claims=takes_claims)
                 yield
         self.counts = {name: len(listed) for name, listed in self.keys.items()}

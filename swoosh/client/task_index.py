@@ -5,7 +5,7 @@ and shares all unchanged lists.
 """
 
 from bisect import bisect_left, insort
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import wraps
@@ -110,6 +110,11 @@ class TaskIndex:
         if not self._ranks:
             self._ranks.update(task_order.compute_start_order_ranks(tasks, self.get_task_names(TaskGroup.UNFINISHED)))
         return self._ranks
+
+    def rank_in_steps(self, tasks: Mapping[str, BoardTask]) -> Generator[None]:
+        """Prepare the result of ``get_ranks``, and yield now and then so that a server can do other work."""
+        if not self._ranks:
+            yield from task_order.fill_ranks_in_steps(self._ranks, tasks, self.get_task_names(TaskGroup.UNFINISHED))
 
     def get_dependents(self, name: str) -> Sequence[str]:
         """Return the ids of the tasks that depend, or once depended, on the task ``name`` through their field

@@ -8,11 +8,13 @@ Computing this examines every unfinished task, so an index caches the result unt
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
-from itertools import chain
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import batched, chain
 from typing import NamedTuple
 
 from swoosh.state import BoardTask
+
+_TASKS_PER_STEP = 500
 
 
 class TaskRank(NamedTuple):
@@ -28,21 +30,45 @@ class TaskRank(NamedTuple):
 
 def compute_start_order_ranks(tasks: Mapping[str, BoardTask], unfinished: Iterable[str]) -> dict[str, TaskRank]:
     """Compute the rank of each unfinished task. It takes linear time, apart from the sorting."""
-    tasks = {name: tasks[name] for name in unfinished}  # a lookup in a board costs more
-    priorities = {name: task.effective_priority for name, task in tasks.items()}
+    ranks: dict[str, TaskRank] = {}
+    for _ in fill_ranks_in_steps(ranks, tasks, unfinished):
+        pass
+    return ranks
+
+
+def fill_ranks_in_steps(
+    ranks: dict[str, TaskRank], tasks: Mapping[str, BoardTask], unfinished: Iterable[str]
+) -> Iterator[None]:
+    """Compute the ranks, and yield now and then so that a server can do other work. The last step fills ``ranks``."""
+    priorities: dict[str, int] = {}
+    orders: dict[str, int] = {}
+    dependencies: dict[str, tuple[str, ...]] = {}
+    dependents_left = Counter[str]()
+    for names in batched(unfinished, _TASKS_PER_STEP, strict=False):
+        for name in names:
+            task = tasks[name]
+            priorities[name] = task.effective_priority
+            orders[name] = task.effective_order
+            dependencies[name] = task.after
+        dependents_left.update(chain.from_iterable(map(dependencies.__getitem__, names)))
+        yield
     lengths = dict.fromkeys(priorities, 1)
-    dependents_left = Counter(chain.from_iterable(task.after for task in tasks.values()))
     settled = [name for name in priorities if name not in dependents_left]
-    while settled:
-        name = settled.pop()
-        for needed in filter(priorities.__contains__, tasks[name].after):
+    for number, name in enumerate(settled, 1):  # the list grows
+        for needed in filter(priorities.__contains__, dependencies[name]):
             priorities[needed] = min(priorities[needed], priorities[name])
             lengths[needed] = max(lengths[needed], lengths[name] + 1)
             dependents_left[needed] -= 1
             if not dependents_left[needed]:
                 settled.append(needed)
-    order = sorted(priorities, key=lambda name: (priorities[name], -lengths[name], tasks[name].effective_order))
-    return {name: TaskRank(place, priorities[name], lengths[name]) for place, name in enumerate(order)}
+        if number % _TASKS_PER_STEP == 0:
+            yield
+    order = sorted(priorities, key=lambda name: (priorities[name], -lengths[name], orders[name]))
+    found: dict[str, TaskRank] = {}
+    for places in batched(enumerate(order), _TASKS_PER_STEP, strict=False):
+        yield
+        found |= {name: TaskRank(place, priorities[name], lengths[name]) for place, name in places}
+    ranks.update(found)
 
 
 def is_start_order_unaffected(old: BoardTask | None, new: BoardTask, tasks: Mapping[str, BoardTask]) -> bool:

@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 from cluster.http import indexing
 from cluster.node.boards import BoardProjectTracker
 from cluster.node.indexes import ProjectIndex
-from cluster.node.task_index import TaskFilter, TaskStatusIndex
+from cluster.node.task_index import TaskFilter, TaskStatusIndex, _UpdatableLists
 from cluster.runtime.clock import ManualClock
 from swoosh import state
 from tests.helpers.core.eviction import evict_all
@@ -80,3 +80,11 @@ async def test_many_new_projects_are_indexed_without_a_caller(restarted):
     assert not builder.delays_readiness
     await pass_time(node, 2 * indexing.CHECK_SECONDS)
     assert projects.ids == list("abcdef")
+
+
+def test_a_board_is_compared_in_steps_before_its_tasks_are_listed(node):
+    node.begins("atlas")
+    node.does("atlas", "TASKS_ADDED", {"tasks": [{"id": name, "title": "x"} for name in "abc"]})
+    lists = _UpdatableLists("atlas")
+    listed = [bool(lists.keys) for _ in lists.update_in_steps(node.chart, node.machine.project("atlas"))]
+    assert listed[:3] == [False] * 3 and listed[-1]

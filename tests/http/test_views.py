@@ -199,7 +199,7 @@ async def test_a_board_is_indexed_in_slices_and_then_only_updated(serve, monkeyp
 
     first = await pauses()
     node.does("atlas", "TASK_DROPPED", dict(task="t7", reason="no"))
-    assert first - await pauses() == 60
+    assert first - await pauses() == 60 + 2, "ranking the tasks takes two"
     node.does("atlas", "TASKS_ADDED", dict(tasks=[{"id": f"u{n}", "title": "x"} for n in range(5)]))
     replies = await asyncio.gather(*(ask.get("/view/board?project=atlas") for _ in range(3)))
     assert [reply.body["progress"]["counts"]["OPEN"] for reply in replies] == [64] * 3
@@ -221,3 +221,9 @@ def test_the_index_is_right_whichever_versions_came_before(node, monkeypatch):
             expected.ready,
             expected.totals.finished,
         )
+
+
+@pytest.mark.parametrize("path", ["/tasks?limit=9", "/board/excerpt?each=9", "/view/board?q="])
+async def test_no_route_ranks_the_tasks_in_one_piece(ask, project, monkeypatch, path):
+    monkeypatch.delattr("swoosh.client.task_order.compute_start_order_ranks")
+    assert '"parser"' in (await ask.get(f"{path}&project={project}", checked=False)).text

@@ -51,7 +51,9 @@ from swoosh.regions.license import is_license_active
 from swoosh.state import Project, ProjectRegions
 from swoosh.wal import WalRecord
 
-_QUICKLY_PARSED_BYTES = 64 * 1024
+QUICKLY_PARSED_BYTES = 64 * 1024
+QUICKLY_READ_BYTES = 8 * 1024
+"""Cleaning a body's fields and searching them for secrets can take fifteen times as long as parsing its JSON."""
 IS_LATE_KEY = web.ResponseKey("is_late", bool)
 """Marks the response to a late request, which has changed nothing whatever its status."""
 IS_APPLIED_KEY = web.ResponseKey("is_applied", bool)
@@ -76,6 +78,13 @@ class WhooshRequest(NamedTuple):
     principal: str
     body: bytes
     document: dict[str, Any]
+    body_digest: str
+
+    @classmethod
+    def parse(cls, caller: BearerCaller, body: bytes, *, allows_repeats: bool = True) -> WhooshRequest:
+        """Parse the request of a caller that acts for itself, as ``lenient.parse_json_object`` does."""
+        document = lenient.parse_json_object(body, allows_repeats=allows_repeats)
+        return cls(caller, WHOOSH_PRINCIPAL_PREFIX + caller.name, body, document, compute_hex_digest("body", body))
 
     @property
     def agent_id(self) -> str:
@@ -154,19 +163,19 @@ async def read_whoosh_request(request: web.Request) -> WhooshRequest:
     """
     arrival.record_arrival(request)
     caller = get_whoosh_caller(request)
-    if request.app[NODE_APP_KEY].chart.keeps_reports:
-        body = await read_body(request, limits.WHOOSH_BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
-        document = await parse_json_body(request, body, allows_repeats=False)
-    else:  # nodes of 0.14.0 may still serve
-        body = await read_body(request, limits.BODY_BYTES_MAX, responses.JSON_MEDIA_TYPE)
-        document = await parse_json_body(request, body)
-    return WhooshRequest(caller, WHOOSH_PRINCIPAL_PREFIX + caller.name, body, document)
+    node = request.app[NODE_APP_KEY]
+    keeps_reports = node.chart.keeps_reports  # if not, nodes of 0.14.0 may still serve
+    bytes_max = limits.WHOOSH_BODY_BYTES_MAX if keeps_reports else limits.BODY_BYTES_MAX
+    body = await read_body(request, bytes_max, responses.JSON_MEDIA_TYPE)
+    parse = partial(WhooshRequest.parse, caller, body, allows_repeats=not keeps_reports)
+    return await compute_from_body(node, body, parse, QUICKLY_PARSED_BYTES)
 
 
-async def parse_json_body(request: web.Request, body: bytes, *, allows_repeats: bool = True) -> dict[str, Any]:
-    """Parse a body as ``lenient.parse_json_object`` does, and a long one beside the event loop."""
-    parse = partial(lenient.parse_json_object, body, allows_repeats=allows_repeats)
-    return parse() if len(body) <= _QUICKLY_PARSED_BYTES else await request.app[NODE_APP_KEY].compute(parse)
+async def compute_from_body[T](
+    node: Node, body: bytes, work: Callable[[], T], quick_bytes: int = QUICKLY_READ_BYTES
+) -> T:
+    """Run ``work``, whose cost grows with ``body``. For a long body, run it beside the event loop."""
+    return work() if len(body) <= quick_bytes else await node.compute(work)
 
 
 async def read_agent_request(request: web.Request, named: str = "") -> WhooshRequest:
@@ -534,7 +543,7 @@ def _derive_idempotency_key(
     different requests. The derived key then also covers ``asked``, the values that the caller sent.
     """
     own = get_proposal_header(request, "idem_key")
-    what = ["body", compute_hex_digest("body", call.body), *generation] if own is None else ["key", own, asked]
+    what = ["body", call.body_digest, *generation] if own is None else ["key", own, asked]
     who = [project_id, call.caller.name, call.principal, request.method, request.path]
     return LEGACY_KEY + compute_hex_digest("legacy", json.dumps([*who, *what]).encode())
 

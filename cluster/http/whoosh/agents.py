@@ -59,9 +59,15 @@ async def post_agent_registration(request: web.Request) -> web.Response:
     Respond with 201 if the agent is new, and with 200 if it was already registered.
     """
     call = await adapter.read_agent_request(request)
-    if request.app[NODE_APP_KEY].chart.keeps_reports:  # 0.14.0 leaves such values out
-        check_registration_types(call.document)
-    return await _store_report_and_respond(request, call, lambda _: build_registration_fact(call), is_registration=True)
+    node = request.app[NODE_APP_KEY]
+
+    def parse() -> dict[str, Any]:
+        if node.chart.keeps_reports:  # 0.14.0 leaves such values out
+            check_registration_types(call.document)
+        return build_registration_fact(call)
+
+    content = await adapter.compute_from_body(node, call.body, parse)
+    return await _store_report_and_respond(request, call, lambda _: content, is_registration=True)
 
 
 @requires(Permission.WHOOSH_ROLE, "agent")

@@ -7,6 +7,7 @@ holds the profile of the claimed role.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
 from itertools import product
 from typing import Any, NamedTuple
 
@@ -92,7 +93,8 @@ async def post_council_formation_request(request: web.Request) -> web.Response:
     project_id = derived_ids.derive_project_id(
         lenient.get_first_text_field(fields, "council_id", "project_id", "project_name", "name")
     )
-    wanted = parse_council_with_descriptions(node, project_id, fields)
+    parse = partial(parse_council_with_descriptions, node, project_id, fields)
+    wanted = await adapter.compute_from_body(node, call.body, parse)
     return await adapter.propose_and_respond(
         request, call, project_id, lambda project: _decide_election_opening(node, project, wanted, fields)
     )

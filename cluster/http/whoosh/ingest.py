@@ -28,9 +28,10 @@ from cluster.http.whoosh.adapter import (
     WhooshRequest,
 )
 from cluster.http.whoosh.ingested_issues import decide_on_ingested_issue
-from cluster.http.whoosh.issue_content import prepare_task_content
+from cluster.http.whoosh.issue_content import TaskContent, prepare_task_content
 from cluster.network.repositories import normalize_repository_address
 from cluster.node.indexes import ProjectIndex
+from cluster.node.node import Node
 from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
@@ -61,11 +62,8 @@ async def post_ingest(request: web.Request) -> web.Response:
     missing = await node.reader.read("linearizable", get_request_deadline(request))
     if missing is not None:
         return responses.build_outcome_response(missing)
-    issue = issues.parse_issue(fields)
-    if node.chart.version != "12":  # nodes of 0.14.0 may still serve, and ignore what they cannot read
-        issues.check_nothing_is_unread(fields, issue)
-    content = issue and prepare_task_content(node, issue, can_refuse=arrival.IMPORT_HEADER not in request.headers)
-    listed = read_listed_sources(fields)
+    parse = partial(_parse_ingestion, node, fields, can_refuse=arrival.IMPORT_HEADER not in request.headers)
+    issue, content, listed = await adapter.compute_from_body(node, call.body, parse)
     where = issues.list_repository_urls(fields)
     wanted = listed or where[:1]
     if issue is None and not wanted:
@@ -93,6 +91,17 @@ async def post_ingest(request: web.Request) -> web.Response:
     assert content is not None, "it is prepared for every issue"
     decide = partial(decide_on_ingested_issue, request, issue, content, wanted)
     return await adapter.propose_and_respond(request, call, project_id, decide, is_current=True)
+
+
+def _parse_ingestion(
+    node: Node, fields: Mapping[str, Any], *, can_refuse: bool
+) -> tuple[issues.ReceivedIssue | None, TaskContent | None, tuple[str, ...]]:
+    """Return a request's issue, what a task keeps of it, and the listed sources."""
+    issue = issues.parse_issue(fields)
+    if node.chart.version != "12":  # nodes of 0.14.0 may still serve, and ignore what they cannot read
+        issues.check_nothing_is_unread(fields, issue)
+    content = prepare_task_content(node, issue, can_refuse=can_refuse) if issue else None
+    return issue, content, read_listed_sources(fields)
 
 
 async def find_project_by_repository(request: web.Request, spelled: tuple[str, ...]) -> str | None:

@@ -1,5 +1,6 @@
 """Serves WHOOSH's routes that create, list and read projects."""
 
+from functools import partial
 from typing import Any
 
 from aiohttp import web
@@ -8,7 +9,8 @@ from cluster.common import derived_ids, lenient
 from cluster.http.authorisation import requires
 from cluster.http.project_status import STATUS_READER
 from cluster.http.request import NODE_APP_KEY
-from cluster.http.whoosh import adapter, arrival, councils, reading, report_views
+from cluster.http.state import build_list_response
+from cluster.http.whoosh import adapter, arrival, councils, reading
 from cluster.http.whoosh.adapter import TransitionIntent
 from cluster.http.whoosh.councils import CouncilRequest
 from cluster.node.node import Node
@@ -30,7 +32,8 @@ async def post_project(request: web.Request) -> web.Response:
     project_id = derived_ids.derive_project_id(
         lenient.get_first_text_field(fields, "project_id", "id", "name", "project_name")
     )
-    wanted = councils.parse_council_with_descriptions(node, project_id, fields)
+    parse = partial(councils.parse_council_with_descriptions, node, project_id, fields)
+    wanted = await adapter.compute_from_body(node, call.body, parse)
     if arrival.IMPORT_HEADER in request.headers:
         wanted = wanted._replace(expired="")
     return await adapter.propose_and_respond(
@@ -62,7 +65,7 @@ async def get_projects(request: web.Request) -> web.Response:
         if (project := await request.app[STATUS_READER].read(name)) is not None:
             regions = as_project(project.regions)
             shown.append(build_project_view(node, name, regions) | reading.build_project_status(node, name, regions))
-    return report_views.build_list_response(node, counts, "projects", shown)
+    return build_list_response(node, counts, "projects", shown)
 
 
 @reading.require_token_and_consistency

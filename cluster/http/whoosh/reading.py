@@ -17,7 +17,7 @@ from cluster.http.request import (
     parse_int_parameter,
     wait_for_requested_consistency,
 )
-from cluster.http.whoosh import report_views
+from cluster.http.state import build_list_response
 from cluster.node.indexes import ProjectIndex
 from cluster.node.node import Node
 from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
@@ -70,7 +70,7 @@ async def serve_project_view(
     if long_list is None:
         return responses.build_ok_response(shown)
     name, build_rows = long_list
-    return report_views.build_list_response(node, shown, name, build_rows(node, project.id, project.regions))
+    return build_list_response(node, shown, name, build_rows(node, project.id, project.regions))
 
 
 def build_project_status(node: Node, project_id: str, regions: ProjectRegions) -> dict[str, Any]:

@@ -1,16 +1,9 @@
-"""Reads results and reasons back for WHOOSH's callers: from their reports, or else from the state.
+"""Reads results and reasons back for WHOOSH's callers: from their reports, or else from the state."""
 
-A list reads one report at a time while it is sent, so that long results never fill the memory.
-"""
-
-from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import msgspec
-from aiohttp import web
 
-from cluster.http import responses
-from cluster.http.state import build_whole_or_streamed_body
 from cluster.node.node import Node
 from swoosh import reports
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS
@@ -36,20 +29,3 @@ def _decode_artifact(artifact: str | JsonArtifact) -> object:
         return msgspec.json.decode(artifact.json)
     except DECODE_OR_DEPTH_ERRORS:
         return artifact.json
-
-
-def build_list_response(
-    node: Node, fields: Mapping[str, Any], name: str, rows: Iterable[Mapping[str, Any]]
-) -> web.Response:
-    """Build a response with the ``fields``, and the list ``name``. Each of its ``rows`` is built when it is sent."""
-    return responses.build_encoded_json_response(
-        build_whole_or_streamed_body(node.clock, _encode_list(fields, name, rows))
-    )
-
-
-def _encode_list(fields: Mapping[str, Any], name: str, rows: Iterable[Mapping[str, Any]]) -> Iterator[bytes]:
-    yield msgspec.json.encode({**fields, name: []}).removesuffix(b"]}")
-    for position, row in enumerate(rows):
-        separator = b"," if position > 0 else b""
-        yield separator + msgspec.json.encode(row)
-    yield b"]}"

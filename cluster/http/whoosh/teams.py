@@ -84,8 +84,9 @@ async def post_team_submission(request: web.Request) -> web.Response:
     """
     call = await adapter.read_agent_request(request)
     node = request.app[NODE_APP_KEY]
-    artifact_hashes = parse_artifact_hashes(call.document)
-    result = parse_submitted_result(node, call.document, artifact_hashes)
+    artifact_hashes = await adapter.compute_from_body(node, call.body, partial(parse_artifact_hashes, call.document))
+    parse = partial(parse_submitted_result, node, call.document, artifact_hashes)
+    result = await adapter.compute_from_body(node, call.body, parse)
     project_id = derived_ids.derive_project_id(request.match_info["id"])
     if (failed := await agents.record_agent_activity(request, call)) is not None:
         return failed

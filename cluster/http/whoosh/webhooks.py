@@ -19,8 +19,8 @@ the beginning of an issue that is too long for it.
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import nullcontext
-from functools import cache, partial
+from contextlib import nullcontext, suppress
+from functools import cache, cached_property, partial
 from http import HTTPStatus
 from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
@@ -54,7 +54,7 @@ from cluster.http.whoosh import adapter, arrival, briefs, ingest, issue_events, 
 from cluster.http.whoosh.adapter import IntentResolver, TransitionIntent, WhooshRequest
 from cluster.http.whoosh.ingest import GITEA_TASK_LABEL
 from cluster.http.whoosh.ingested_issues import build_add_task_intent, build_already_added_decision
-from cluster.http.whoosh.issue_content import prepare_task_content
+from cluster.http.whoosh.issue_content import TaskContent, prepare_task_content
 from cluster.http.whoosh.issue_events import RecordedIssueEvent
 from cluster.http.whoosh.issue_order import EventStanding, IssueSnapshot
 from cluster.http.whoosh.issue_owners import find_issue_projects
@@ -62,13 +62,11 @@ from cluster.http.whoosh.issues import ReceivedIssue
 from cluster.http.whoosh.lateness import IssueReopening, Lateness, SendTime, judge_lateness
 from cluster.node.node import Node
 from cluster.providers.issue_settings import IssueSettings
-from cluster.providers.whoosh_settings import WHOOSH_PRINCIPAL_PREFIX
 from cluster.runtime.clock import wait_for_future_or_deadline
 from cluster.security.bearer_tokens import BearerCaller
 from cluster.security.permissions import Permission
 from swoosh import limits
 from swoosh.errors import Malformed
-from swoosh.hashing import compute_hex_digest
 from swoosh.outcome import Code
 from swoosh.removed_tasks import describe_removed_task
 from swoosh.state import BoardTask, Project, ProjectOutline, as_project
@@ -125,11 +123,10 @@ async def post_webhook(request: web.Request) -> web.Response:
     await read_and_verify_webhook(request, name, keep if is_about_issue else lambda _: None)
     if not is_about_issue:
         return responses.build_ignored_response("only events about issues change anything")
-    fields = await adapter.parse_json_body(request, bytes(body))
-    call = WhooshRequest(
-        BearerCaller(name, frozenset({"service"})), WHOOSH_PRINCIPAL_PREFIX + name, bytes(body), fields
-    )
-    event = forge.parse_issue_event(LenientJson(fields))
+    node = request.app[NODE_APP_KEY]
+    whole = bytes(body)
+    parse = partial(_parse_event, name, whole)
+    call, event = await adapter.compute_from_body(node, whole, parse, adapter.QUICKLY_PARSED_BYTES)
     is_brief = name == "gitea" and briefs.is_design_brief(event)
     person = f"{call.principal}:{event.sender}"  # whom the history names
     if not is_brief and lenient.is_valid_name(person):
@@ -138,12 +135,22 @@ async def post_webhook(request: web.Request) -> web.Response:
     return await _process_event_with_timeout(request, event, process)
 
 
+def _parse_event(forge: str, body: bytes) -> tuple[WhooshRequest, IssueEvent]:
+    call = WhooshRequest.parse(BearerCaller(forge, frozenset({"service"})), body)
+    return call, WEBHOOK_READERS[forge].parse_issue_event(LenientJson(call.document))
+
+
 async def _record_and_apply_event(
     request: web.Request, call: WhooshRequest, event: IssueEvent, *, is_brief: bool
 ) -> web.Response:
     """Record an event among the others of its issue, and then do what no newer event contradicts."""
-    meaning = _ClassifiedIssueEvent.from_event(request.app[NODE_APP_KEY].config.issues, call.caller.name, event)
-    snapshot = _build_issue_snapshot(call, event, meaning, is_brief=is_brief)
+    node = request.app[NODE_APP_KEY]
+
+    def classify() -> tuple[_ClassifiedIssueEvent, IssueSnapshot]:
+        meaning = _ClassifiedIssueEvent.from_event(node.config.issues, call.caller.name, event)
+        return meaning, _build_issue_snapshot(call, event, meaning, is_brief=is_brief)
+
+    meaning, snapshot = await adapter.compute_from_body(node, call.body, classify, adapter.QUICKLY_PARSED_BYTES)
     delivery = WEBHOOK_READERS[call.caller.name].read_delivery_id(request.headers)
     order = RecordedIssueEvent(request, event, snapshot, delivery)
     if (failed := await order.record()) is not None:
@@ -159,13 +166,12 @@ async def _record_and_apply_event(
 def _build_issue_snapshot(
     call: WhooshRequest, event: IssueEvent, meaning: _ClassifiedIssueEvent, *, is_brief: bool
 ) -> IssueSnapshot:
-    text = hash_title_and_text(lenient.get_first_text_field(event.issue, "title"), sanitize_text(meaning.source))
     return IssueSnapshot(
-        id=compute_hex_digest("body", call.body)[:16],
+        id=call.body_digest[:16],
         updated_ms=issues.read_update_time_ms(event.issue),
         is_open=event.is_open,
         labels=event.labels & {*meaning.labels, BRIEF_ISSUE_LABEL},
-        text=text if meaning.releases or is_brief else None,
+        text=meaning.text_hash if meaning.releases or is_brief else None,
         reopens=meaning.reopens,
         implies_reopening=meaning.releases and (meaning.is_inside or event.sender != event.author),
     )
@@ -184,6 +190,7 @@ class _ClassifiedIssueEvent(NamedTuple):
     - ``collaborators``: The event or ``issues.authors`` proves that these accounts may be trusted.
     - ``authors``: These accounts have written the text, or may just have edited it.
     - ``source``: This is the issue's text before any cleaning, which could change what it displays.
+    - ``text_hash``: This is the hash of the issue's cleaned title and text.
     - ``is_label_unsure``: The labels of a stranger's issue have changed, and the forge does not say which labels.
     - ``labels``: These labels turn issues into tasks at this forge.
     """
@@ -197,6 +204,7 @@ class _ClassifiedIssueEvent(NamedTuple):
     collaborators: frozenset[str]
     authors: frozenset[str]
     source: str
+    text_hash: str
 
     @classmethod
     def from_event(cls, rules: IssueSettings, forge: str, event: IssueEvent) -> _ClassifiedIssueEvent:
@@ -205,6 +213,7 @@ class _ClassifiedIssueEvent(NamedTuple):
         is_inside = is_listed or event.has_role
         is_labelled = not labels.isdisjoint(event.labels if is_inside else event.added_labels)
         authors = frozenset({event.author, event.sender} if event.is_edited else {event.author})
+        source = LenientJson(event.issue.get("body") or event.issue.get("description")).text
         return cls(
             releases=event.is_open and (is_listed or is_labelled),
             reopens=event.is_reopened and (is_inside or event.sender != event.author),
@@ -215,7 +224,8 @@ class _ClassifiedIssueEvent(NamedTuple):
                 each for each in authors if event.proves_write_access or rules.trusts_author(forge, each)
             ),
             authors=authors,
-            source=LenientJson(event.issue.get("body") or event.issue.get("description")).text,
+            source=source,
+            text_hash=hash_title_and_text(lenient.get_first_text_field(event.issue, "title"), sanitize_text(source)),
             is_label_unsure=event.hides_label and not is_inside,
         )
 
@@ -329,7 +339,7 @@ async def _sync_task_with_issue(
         )
 
     if meaning.is_label_unsure:
-        response = await propose(partial(_decide_on_label_change, event, meaning.labels))
+        response = await propose(partial(_decide_on_label_change, event, meaning))
         if response.status != HTTPStatus.OK:
             return response
     if not event.is_open:
@@ -344,13 +354,12 @@ async def _sync_task_with_issue(
         reopening = await propose(partial(_decide_on_reopened_issue, event, sent))
         if reopening.status != HTTPStatus.OK or not meaning.releases:
             return reopening
-    if (issue := issues.parse_issue(_build_ingest_request_body(event))) is None:
-        raise Malformed("the issue has neither a title nor an address")
-    read_text = cache(partial(decide_agent_text, meaning.source, meaning.authors, title=issue.title))
-    await _filter_beside_loop(request, meaning, read_text)
+    texts = _IssueTexts(node, event, meaning)
+    async with request.app[TEXT_FILTER_LOCK] if len(meaning.source) > SHORT_TEXT_CHARS else nullcontext():
+        await node.compute(texts.prepare)
 
     def decide_on_text(project: Project) -> adapter.RequestDecision:
-        decision = _decide_on_eligible_issue(node, issue, meaning, read_text, project)
+        decision = _decide_on_eligible_issue(meaning, texts, project)
         has_same_text = isinstance(decision, adapter.AlreadyDoneDecision)
         if has_same_text and reopening is not None and adapter.IS_APPLIED_KEY in reopening:
             return reopening  # the event has changed the task, so it is no duplicate
@@ -359,13 +368,47 @@ async def _sync_task_with_issue(
     return await propose(decide_on_text, is_current=not (meaning.is_label_unsure or reopens))
 
 
-async def _filter_beside_loop(
-    request: web.Request, meaning: _ClassifiedIssueEvent, read_text: Callable[[frozenset[str]], Part]
-) -> None:
-    """Fill the cache of ``read_text``. Even within its budget, the filter can take seconds."""
-    async with request.app[TEXT_FILTER_LOCK] if len(meaning.source) > SHORT_TEXT_CHARS else nullcontext():
-        for collaborators in {meaning.collaborators, meaning.authors}:
-            await request.app[NODE_APP_KEY].compute(partial(read_text, collaborators))
+class _IssueTexts:
+    """Remembers what a task would keep of an event's issue. Even within its budget, the filter can take seconds."""
+
+    def __init__(self, node: Node, event: IssueEvent, meaning: _ClassifiedIssueEvent) -> None:
+        self._node = node
+        self._event = event
+        self._meaning = meaning
+        self.read_text = cache(self._read_text)
+        self.fit_text = cache(self._fit_text)
+
+    def prepare(self) -> None:
+        """Do all the work whose cost grows with the issue, so that the event loop finds the results."""
+        readings = {self._meaning.collaborators, self._meaning.authors}
+        for collaborators in readings:
+            self.read_text(collaborators)
+        _ = self.source_hash
+        with suppress(Malformed):  # the decision raises it again if it needs that text
+            for each in (None, *readings):
+                self.fit_text(each)
+
+    @cached_property
+    def issue(self) -> ReceivedIssue:
+        if (issue := issues.parse_issue(_build_ingest_request_body(self._event))) is None:
+            raise Malformed("the issue has neither a title nor an address")
+        return issue
+
+    @cached_property
+    def source_hash(self) -> str:
+        return hash_title_and_text(self.issue.title, self.issue.text)
+
+    def _read_text(self, collaborators: frozenset[str]) -> Part:
+        """Return what agents get of the issue if the given accounts are collaborators."""
+        return decide_agent_text(self._meaning.source, self._meaning.authors, collaborators, title=self.issue.title)
+
+    def _fit_text(self, collaborators: frozenset[str] | None) -> TaskContent:
+        """Return what a task keeps of ``read_text``, or with None, of the unfiltered issue."""
+        issue = self.issue
+        if collaborators is not None:
+            text = self.read_text(collaborators)
+            issue = issue._replace(title=text.title, text=sanitize_text(text.text))
+        return prepare_task_content(self._node, issue, can_refuse=False)
 
 
 def _build_ingest_request_body(event: IssueEvent) -> dict[str, Any]:
@@ -409,20 +452,18 @@ def _decide_on_reopened_issue(event: IssueEvent, sent: SendTime, project: Projec
 
 
 def _decide_on_label_change(
-    event: IssueEvent, releasing: frozenset[str], project: Project
+    event: IssueEvent, meaning: _ClassifiedIssueEvent, project: Project
 ) -> TransitionIntent | web.Response:
     """Decide whether to record that a task label was removed from an issue or added again.
-
-    ``releasing`` holds the labels that turn an issue into a task.
 
     If so, return the transition TASK_STEERED with a note about the change. Otherwise, return a response that ignores
     the event. The note is needed because Gitea's events do not say which label has changed.
     """
     name, task = _find_issue_task(event, project)
-    text = hash_title_and_text(
-        lenient.get_first_text_field(event.issue, "title"), lenient.get_first_text_field(event.issue, "body")
+    events = (
+        task and not task.removed and build_label_change_note(task, event.labels, meaning.labels, meaning.text_hash)
     )
-    if task is None or task.removed or not (events := build_label_change_note(task, event.labels, releasing, text)):
+    if not events:
         return responses.build_ignored_response("the label is as it was")
     inputs = {"task": name, "action": "nothing", "by": "gitea", "events": events}
     return TransitionIntent(
@@ -454,38 +495,30 @@ def _decide_on_closed_issue(event: IssueEvent, project: Project) -> TransitionIn
 
 
 def _decide_on_eligible_issue(
-    node: Node,
-    issue: ReceivedIssue,
-    meaning: _ClassifiedIssueEvent,
-    read_text: Callable[[frozenset[str]], Part],
-    project: Project,
+    meaning: _ClassifiedIssueEvent, texts: _IssueTexts, project: Project
 ) -> adapter.RequestDecision:
     """Decide what to do with an issue that may become a task: propose TASKS_ADDED or TASK_EDITED, or leave the board as
     it is.
-
-    ``read_text`` returns what agents get of the issue if the given accounts are collaborators.
 
     If the forge does not say which labels have changed, an edited text is accepted only if the issue had that text when
     its label was last removed and added again.
     """
     regions = as_project(project.regions)
+    issue = texts.issue
     name = issue.derive_task_id(regions)
     task = regions.tasks.entries.get(name)
     is_followed = is_followed_with_token(name, regions.tasks.rules)
     will_be_checked = is_followed and task is None
     collaborators = meaning.authors if will_be_checked and meaning.is_inside else meaning.collaborators
-    text = read_text(collaborators)
+    text = texts.read_text(collaborators)
     if text.trust is TextTrust.ONLY_HIDDEN:
         return responses.build_ignored_response("the issue has only hidden text, which agents do not get")
-    source_hash = hash_title_and_text(issue.title, issue.text)
     outside = text.is_outside
-    kept = prepare_task_content(node, issue, can_refuse=False)
+    kept = texts.fit_text(None)
     if task and (task.title, task.text) == (kept.title, kept.text):  # it keeps its reading
         outside = task.outside or not (is_followed or meaning.is_inside)
     else:
-        kept = prepare_task_content(
-            node, issue._replace(title=text.title, text=sanitize_text(text.text)), can_refuse=False
-        )
+        kept = texts.fit_text(collaborators)
     wording = kept.build_inputs(outside=outside)
     says = _build_task_id_fields(project, name) | adapter.build_warnings_field(kept.warnings)
     if task is None:
@@ -500,7 +533,7 @@ def _decide_on_eligible_issue(
             return build_already_added_decision(name, says | adapter.build_warnings_field([*kept.warnings, warning]))
     elif outside and is_followed:
         return _build_left_to_polling_response(name)
-    elif meaning.is_label_unsure and read_latest_issue_note(task, IssueNoteTopic.LABEL) != source_hash:
+    elif meaning.is_label_unsure and read_latest_issue_note(task, IssueNoteTopic.LABEL) != texts.source_hash:
         return responses.build_ignored_response(
             f"task {name} keeps its text; take the label off and put it on again for the new one"
         )
