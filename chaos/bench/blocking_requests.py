@@ -13,7 +13,6 @@ from swoosh.client import Draft
 
 WHOOSH_READS = (
     "/api/v1/tasks",
-    "/api/v1/tasks?status=open&limit=500&offset=500",
     "/api/v1/projects?limit=500",
     "/api/v1/projects/project-1",
     "/api/v1/councils/council-1",
@@ -24,6 +23,7 @@ WHOOSH_READS = (
     "/api/v1/topology",
     "/api/v1/assignments/agent-1",
     "/api/v1/status",
+    "/admin/health/details",
 )
 READS = (
     "/projects?limit=200",
@@ -37,6 +37,7 @@ READS = (
     "/state?project=@cluster",
     "/rejections?everywhere=true",
     "/outboxes",
+    "/council/votes?project=council-1",
     *(
         f"{path}{'&' if '?' in path else '?'}project={BOARD}"
         for path in (
@@ -48,6 +49,8 @@ READS = (
     f"/api/v1/projects/{BOARD}",
     f"/api/v1/tasks/{BOARD}.task-5",
 )
+_OUTPUT_LINE = "\x1b[32m✓\x1b[0m the key of row 7 is read\n"
+_FOREIGN_LINE = "Карта пуста при открытии файла.\n"
 
 
 class Call(NamedTuple):
@@ -66,22 +69,48 @@ def list_calls(sizes: Sizes, serial: int) -> Iterator[Call]:
     text = "The map stays blank when I open it. " * round(1_800 * sizes.share)
     yield _build_ingestion("a small project", "project-2", serial, "The map is blank.")
     yield from (Call(f"GET {path}", path) for path in (*WHOOSH_READS, *READS))
+    page = round(500 * sizes.share)  # so that it is full at each size
+    yield Call("GET /api/v1/tasks?status=open, page 2", f"/api/v1/tasks?status=open&limit={page}&offset={page}")
     yield _build_ingestion("the full board, a long text", BOARD, serial, text)
     agent = {"agent_id": "agent-1"}
     task = f"/api/v1/tasks/{BOARD}.issue-{serial}"
     yield _build_post("/api/v1/tasks/{id}/claim", f"{task}/claim", agent)
     yield _build_post("/api/v1/tasks/{id}/complete, a long result", f"{task}/complete", agent | {"result": text * 6})
+    review = {"agent_id": "agent-0", "verdict": "reject", "reason": _OUTPUT_LINE * round(9_000 * sizes.share)}
+    yield _build_post("/api/v1/tasks/{id}/review, a program's output", f"{task}/review", review)
+    yield _build_post("/api/v1/tasks/{id}/claim, again", f"{task}/claim", agent)
+    values = agent | {"result": [{"row": "ok"}] * round(20_000 * sizes.share)}
+    yield _build_post("/api/v1/tasks/{id}/complete, many values", f"{task}/complete", values)
     yield _build_post("/api/v1/agents/{id}/status", "/api/v1/agents/agent-1/status", {"status": f"busy-{serial}"})
     project = {"project_id": f"new-{serial}", "project_brief": text, "core_roles": ["lead"]}
     yield _build_post("/api/v1/projects, a long brief", "/api/v1/projects", project)
-    members = {"title": "Many fields", "more": [{}] * round(250_000 * sizes.share)}
-    yield _build_post("/api/v1/tasks/ingest, a long list", "/api/v1/tasks/ingest", members)._replace(
-        may_be_refused=True
-    )
+    yield from (call._replace(may_be_refused=True) for call in _list_calls_with_long_lists(sizes))
     rows = f"| {serial} | north | `ok` | 3.4 |\n" * round(1_600 * sizes.share)
     yield _build_webhook("an outsider's table", serial + 1, f"|a|b|c|d|\n|-|-|-|-|\n{rows}")
     yield _build_webhook("an outsider's longest text", serial + 2, f"{serial} {text * 60}")
+    foreign = _FOREIGN_LINE * round(23_000 * sizes.share)
+    yield _build_webhook("an outsider's longest text in Russian", serial + 3, f"{serial} {foreign}")
+    yield _build_webhook("many labels", serial + 4, "The map is blank.", round(160_000 * sizes.share))
     yield from _list_proposals(sizes, serial)
+
+
+def _list_calls_with_long_lists(sizes: Sizes) -> Iterator[Call]:
+    objects = [dict[str, str]()] * round(250_000 * sizes.share)
+    words = [f"w{number}" for number in range(round(100_000 * sizes.share))]
+    roles = [{"name": "a"}] * round(65_000 * sizes.share)
+    agent = {"agent_id": "agent-1"}
+    for path, name, fields in (
+        ("/api/v1/tasks/ingest", "a long list", {"title": "Many fields", "more": objects}),
+        ("/api/v1/tasks/ingest", "many labels", {"title": "Many labels", "labels": words}),
+        ("/api/v1/tasks/ingest", "many sources", {"sources": words}),
+        ("/api/v1/projects", "many roles", {"project_id": "council-3", "core_roles": roles}),
+        ("/api/v1/opportunities/council", "many roles", {"council_id": "council-3", "core_roles": roles}),
+        ("/api/v1/teams/council-2/submissions", "many artifacts", agent | {"artifacts": words}),
+        ("/api/v1/agents/register", "many capabilities", agent | {"capabilities": words}),
+        ("/transitions", "many empty proposals", {"proposals": objects * 4}),
+        ("/hmmm/messages", "a long list", {"more": objects[: len(objects) // 4]}),
+    ):
+        yield _build_post(f"{path}, {name}", path, fields)
 
 
 def _list_proposals(sizes: Sizes, serial: int) -> Iterator[Call]:
@@ -119,10 +148,11 @@ def _build_ingestion(name: str, project: str, number: int, text: str) -> Call:
     return _build_post(f"{path}, {name}", path, _describe_issue(project, number, text))
 
 
-def _build_webhook(name: str, number: int, text: str) -> Call:
+def _build_webhook(name: str, number: int, text: str, more_labels: int = 0) -> Call:
+    labels = [{"name": name} for name in ("swoosh", *(f"w{each}" for each in range(more_labels)))]
     event = _describe_issue("project-3", number, text)
     event |= {"action": "label_updated", "sender": {"login": "ada"}}
-    event["issue"] |= {"state": "open", "user": {"login": "eve"}, "labels": [{"name": "swoosh"}]}
+    event["issue"] |= {"state": "open", "user": {"login": "eve"}, "labels": labels}
     body = json.dumps(event).encode()
     signature = hmac.new(WEBHOOK_SECRET.encode(), body, "sha256").hexdigest()
     headers = {"X-Gitea-Event": "issues", "X-Gitea-Signature": signature}
