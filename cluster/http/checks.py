@@ -14,24 +14,27 @@ its project is quarantined. Only admitted proposals are scanned, so strangers ca
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from types import GeneratorType
+from typing import Any, cast
 
 from aiohttp import web
 
+from cluster.common.slices import Sliced, run_in_time_slices
 from cluster.http import placement
 from cluster.http.rate import RATE_LIMITS, get_client_address
 from cluster.http.refused_credentials import record_refused_signer
 from cluster.http.request import NODE_APP_KEY, RequestContext, get_request_context
+from cluster.runtime.clock import Clock
 from cluster.security.permissions import compute_key_scope
 from cluster.shhh.report import select_quarantining_findings
 from swoosh import principal
 from swoosh.outcome import Code, Refused, Unavailable
 from swoosh.proposal import DEFAULT_PROJECT
 
-type AdmissionCheck[T] = Callable[[Any], T | Refused]
+type AdmissionCheck[T] = Callable[[Any], T | Refused] | Callable[[Any], Sliced[T | Refused]]
 """Is a function that checks whether one signed document, such as a proposal or a fact, may be admitted.
 
-It returns the admitted value or a refusal.
+It returns the admitted value or a refusal. The check of a batch does that in steps.
 """
 type AdmissionResult[T] = T | Refused | Unavailable
 
@@ -87,13 +90,13 @@ async def check_document_for_admission[T](
         Malformed: ``judge`` has found the document invalid.
     """
     node = app[NODE_APP_KEY]
-    verdict = judge(document)
+    verdict = await _run_check(judge, document, node.clock)
     if isinstance(verdict, Refused) and verdict.code in REGISTRY_REFUSAL_CODES and not context.is_current:
         missing = await node.reader.read("linearizable", context.due)
         if missing is not None:
             return missing
         context.is_current = True
-        verdict = judge(document)
+        verdict = await _run_check(judge, document, node.clock)
     if isinstance(verdict, Refused):
         verdict = node.secret_check.redact_refusal(verdict)
         if not (context.dry_run and verdict.code in AUTHENTICATED_REFUSAL_CODES):
@@ -119,6 +122,13 @@ async def check_document_for_admission[T](
     if isinstance(result, Refused) and signer and not context.dry_run:
         node.refusals.record_refusal(result, signer)
     return result
+
+
+async def _run_check[T](judge: AdmissionCheck[T], document: Any, clock: Clock) -> T | Refused:
+    verdict: object = judge(document)
+    if isinstance(verdict, GeneratorType):
+        verdict = await run_in_time_slices(verdict, clock)
+    return cast("T | Refused", verdict)
 
 
 def _get_verified_signer(document: Any, verdict: object) -> str:

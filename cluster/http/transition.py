@@ -318,9 +318,8 @@ async def _parse_signed_batch(request: web.Request, body: bytes) -> SignedBatchI
     if wrong is not None:
         raise EarlyResponse(wrong)
     signed = {**document, "proposals": members}
-    [batch] = await checks.check_documents_for_admission(
-        request, request.app[NODE_APP_KEY].admission.admit_or_refuse_batch, [signed]
-    )
+    admit: checks.AdmissionCheck[SignedBatchItem] = request.app[NODE_APP_KEY].admission.admit_or_refuse_batch
+    [batch] = await checks.check_documents_for_admission(request, admit, [signed])
     if not isinstance(batch, SignedBatchItem):
         raise EarlyResponse(batch)
     return batch

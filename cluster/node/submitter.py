@@ -11,6 +11,7 @@ from contextlib import nullcontext
 from functools import partial
 from itertools import islice
 
+from cluster.common.slices import run_in_time_slices
 from cluster.integrity.checkpoints import StateHashComparer
 from cluster.node.forwarder import LeaderForwarder
 from cluster.node.health import NodeHealthTracker
@@ -220,7 +221,7 @@ class ProposalSubmitter:
         """
         self._proposals.note_forwarded_items()
         try:
-            errors = [self._admission.recheck_forwarded_item(item) for item in items]
+            errors = await run_in_time_slices(self._admission.recheck_forwarded_items(items), self._clock)
         except Malformed as error:
             errors = [error.reason] * len(items)
         confirmed = [item for item, failure in zip(items, errors, strict=True) if failure is None]

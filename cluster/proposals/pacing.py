@@ -23,11 +23,13 @@ from cluster.proposals.returning_callers import ReturningCallers
 from cluster.raft.driver import Raft
 from cluster.runtime.clock import Clock
 
-EVALUATED_PER_TICK_MAX = 128
-"""At most this many proposals and facts are evaluated in one tick of Raft, which takes about 30 ms.
+EVALUATED_PER_ENTRY_MAX = 128
+"""At most this many proposals and facts are evaluated for one log entry, which takes about 30 ms.
 
-Refused ones count too, so that a flood of requests cannot delay heartbeats. A batch is evaluated as a whole.
+Refused ones count too, so that a flood of requests cannot delay heartbeats. A larger batch gets an entry of its own.
 """
+ENTRY_EVALUATION_SECONDS_MAX = 0.05
+"""An entry takes no more items after this time, since some proposals cost a hundred times as much as others."""
 SLOW_COMMIT_SECONDS, GATHER_SHARE, GATHER_SECONDS_MAX = 0.2, 0.08, 0.2
 """While small entries commit slowly, the next waits a share of that time for items that would just miss it."""
 FORWARDED_RETURN_FACTOR = 2.0
@@ -88,7 +90,7 @@ class EntryPacer:
     def get_entry_limit_for_busy_callers(self) -> int:
         """Return the size, in proposals, at which a log entry takes no more from busy callers."""
         has_light_callers = self._clock.monotonic() - self._overtaken_at < LIGHT_CALLER_SECONDS
-        return SHORT_ENTRY_PROPOSALS_MAX if has_light_callers else EVALUATED_PER_TICK_MAX
+        return SHORT_ENTRY_PROPOSALS_MAX if has_light_callers else EVALUATED_PER_ENTRY_MAX
 
     def record_light_caller(self, overtaken: int, now: float) -> None:
         """Record that a light caller's item has gone ahead of ``overtaken`` queued proposals."""

@@ -15,6 +15,8 @@ If a deadline passes while the item is still queued, the item is never appended,
 entry is in flight, the outcome is "unknown"; the same goes for an item that repeats one in flight. The type ``Answer``
 has these two outcomes in addition to those of the state machine.
 
+A long batch is evaluated with pauses, during which nothing else is appended.
+
 Items are served by rank (ranks.py), and an item is refused if its own wait would be too long. So a flood is refused
 while callers that send little are served as usual.
 """
@@ -23,12 +25,19 @@ import heapq
 from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
-from itertools import count, islice
-from typing import Any
+from itertools import chain, count
+from typing import Any, NamedTuple
 
+from cluster.common.slices import Sliced, group_steps, run_one_slice
 from cluster.proposals.chart_support import LeaderObjection, replace_acceptances_with_refusals
+from cluster.proposals.entry_draft import (
+    EntryDraft,
+    UnconfirmedOutcomes,
+    answer_callers_of_entry,
+    send_outcomes_if_confirmed,
+)
 from cluster.proposals.heartbeat_check import refuse_heartbeat_without_lease
-from cluster.proposals.pacing import EVALUATED_PER_TICK_MAX, EntryPacer
+from cluster.proposals.pacing import ENTRY_EVALUATION_SECONDS_MAX, EVALUATED_PER_ENTRY_MAX, EntryPacer
 from cluster.proposals.project_quota import ProjectQuota
 from cluster.proposals.queued_item import QueuedItem, RankedItem
 from cluster.proposals.ranks import RoundRobinRanker, extract_item_signer
@@ -49,7 +58,6 @@ from swoosh.outcome import (
     Refused,
     Unavailable,
     build_not_admitted_response,
-    build_unknown_outcome_response,
 )
 from swoosh.proposal import CLUSTER, decode_proposal
 from swoosh.reducer import Place
@@ -64,8 +72,12 @@ CLOCK_CHECK_VALID_SECONDS = 0.05
 Raft checks the clocks again before each log entry.
 """
 
-UnconfirmedOutcomes = tuple[QueuedItem, tuple[ItemOutcome, ...]]
-"""Holds an item that enters no log entry, with outcomes that may be sent only once leadership is confirmed."""
+
+class _Evaluation(NamedTuple):
+    """Holds a log entry that is being built, and the rest of that work."""
+
+    draft: EntryDraft
+    slices: Sliced[None]
 
 
 class ProposalQueue:
@@ -104,6 +116,7 @@ class ProposalQueue:
         self._appended: tuple[int, int, Callable[[CommitResult, object], None]] = (0, 0, lambda commit, applied: None)
         """The index and term of the newest entry that was made here, and the function that answers its callers."""
         self._notes: deque[tuple[Note, Callable[[bool], None]]] = deque()
+        self._paused: _Evaluation | None = None
 
     async def submit(self, items: Sequence[Item], deadline: float, *, dry_run: bool) -> list[Answer]:
         """Queue items and wait until ``deadline`` (monotonic seconds) for one outcome per proposal or fact."""
@@ -251,6 +264,7 @@ class ProposalQueue:
 
         Items for which ``keep`` returns True stay in the queue.
         """
+        self._discard_paused_entry(code, reason)
         ranked = sorted(self._queue)
         self._queue = []
         for *_, queued in ranked:
@@ -277,49 +291,68 @@ class ProposalQueue:
 
     def has_pending_items(self) -> bool:
         """Return whether any items or notes wait for the next log entry."""
-        return bool(self._queue or self._notes)
+        return bool(self._queue or self._notes or self._paused)
 
     def build_next_entry(self, term: int, stamp_us: int) -> tuple[bytes, Callable[[CommitResult, object], None]] | None:
         """Build the next log entry from the queue, and return it with the callback for its commit.
 
-        Return None if nothing that waits may enter the log, or if more items are about to arrive.
+        Return None if nothing that waits may enter the log, or if more items are about to arrive. Also return None at
+        each pause in the evaluation of a long batch. The next call goes on with it.
         """
+        place = Place(self._raft.last_index + 1, term, stamp_us)
+        if self._paused and (self._paused.draft.place.index, self._paused.draft.place.term) != (place.index, term):
+            self._discard_paused_entry(Code.NO_LEADER, "leadership was lost while the entry was built")
+        evaluation = self._paused or self._begin_entry(place)
+        self._paused = None
+        if evaluation is None:
+            return None
+        if run_one_slice(evaluation.slices):
+            self._paused = evaluation
+            self._raft.request_tick()
+            return None
+        return self._finish_entry(evaluation.draft)
+
+    def _begin_entry(self, place: Place) -> _Evaluation | None:
         if self._pacer.should_wait(self._queue, self._queued_proposals, has_notes=bool(self._notes)):
             # `enqueue_items`, `set_unread_request_count` or a timer brings the next tick.
             return None
-        place = Place(self._raft.last_index + 1, term, stamp_us)
-        began = self._clock.monotonic()
         layer = self._machine.pending.create_top_overlay()
         if layer.registry.cluster.members.config_epoch != self._machine.registry.cluster.members.config_epoch:
             return None  # a seal is in flight, and nothing follows it
-        notes = self._notes
+        draft = EntryDraft(place, layer, self._clock.monotonic(), self._notes)
         self._notes = deque()
-        for note, _ in notes:
+        for note, _ in draft.notes:
             layer.evaluate_item(place, note)
-        included, outcomes, unconfirmed = self._evaluate_waiting_items(
-            layer, place, sum(log_entry.measure_item_bytes(note) for note, _ in notes)
-        )
-        if not included and not notes:
-            if unconfirmed:
-                self._spawn(self._confirm_leadership_and_answer(unconfirmed, place))
-            if self._queue:
+        return _Evaluation(draft, group_steps(self._evaluate_waiting_items(draft), self._clock))
+
+    def _finish_entry(self, draft: EntryDraft) -> tuple[bytes, Callable[[CommitResult, object], None]] | None:
+        place = draft.place
+        if not draft.included and not draft.notes:
+            if draft.unconfirmed:
+                self._spawn(self._confirm_leadership_and_answer(draft.unconfirmed, place))
+            if self.has_pending_items():
                 self._raft.request_tick()
             return None
-        items = (*(note for note, _ in notes), *(queued.item for queued in included))
-        data = log_entry.encode(LogEntry(layer.chart_hash, self._raft.me, term, stamp_us, items))
-        self._machine.pending.add_pending_entry(place, data, layer, outcomes)
-
-        answer_callers = partial(_answer_callers_of_entry, included, unconfirmed)
+        items = (*(note for note, _ in draft.notes), *(queued.item for queued in draft.included))
+        data = log_entry.encode(LogEntry(draft.layer.chart_hash, self._raft.me, place.term, place.stamp_us, items))
+        self._machine.pending.add_pending_entry(place, data, draft.layer, draft.outcomes)
+        answer_callers = partial(answer_callers_of_entry, draft.included, draft.unconfirmed)
         self._appended = (place.index, place.term, answer_callers)
 
         def done(commit: CommitResult, applied: object) -> None:
             is_committed = commit is CommitResult.COMMITTED
-            for _, on_note_done in notes:
+            for _, on_note_done in draft.notes:
                 on_note_done(is_committed)
             answer_callers(commit, applied)
-            self._pacer.record_entry(included, began, self._queued_proposals, is_committed=is_committed)
+            self._pacer.record_entry(draft.included, draft.began, self._queued_proposals, is_committed=is_committed)
 
         return data, done
+
+    def _discard_paused_entry(self, code: Code, reason: str) -> None:
+        paused = self._paused
+        self._paused = None
+        if paused is not None:
+            paused.draft.discard(build_not_admitted_response(code, reason))
 
     def answer_callers_of_applied_entry(self, applied: Applied) -> None:
         """Answer the callers whose items are in the log entry that was just ``applied``.
@@ -331,74 +364,76 @@ class ProposalQueue:
         if (index, term) == (applied.position.index, applied.position.term):
             answer_callers(CommitResult.COMMITTED, applied)
 
-    def _evaluate_waiting_items(
-        self, layer: StateOverlay, place: Place, weight: int
-    ) -> tuple[list[QueuedItem], list[ItemOutcome], list[UnconfirmedOutcomes]]:
-        """Evaluate waiting items in the order of their ranks, until the entry is full or the limit of one tick is
-        reached.
+    def _evaluate_waiting_items(self, draft: EntryDraft) -> Sliced[None]:
+        """Evaluate waiting items in the order of their ranks, until the entry is full or has taken too long.
 
-        ``weight`` is the number of bytes that the entry already has. Return the items that join the entry, their
-        outcomes, and the outcomes that may be sent only after leadership is confirmed.
+        Yield after each proposal of a batch.
         """
-        included: list[QueuedItem] = []
-        entry_outcomes: list[ItemOutcome] = []
-        unconfirmed: list[UnconfirmedOutcomes] = []
-        in_flight = Counter(
-            self._quota.list_project_creators(step.record for step in self._machine.pending.iter_transitions())
-        )
+        layer = draft.layer
+        in_flight = self._count_uncommitted_creators(layer)
         size = 0
+        weight = sum(log_entry.measure_item_bytes(note) for note, _ in draft.notes)
         turn = self._ranks.current_round
         busy_max = self._pacer.get_entry_limit_for_busy_callers()
+        until = draft.began + ENTRY_EVALUATION_SECONDS_MAX
         epoch = self._machine.registry.cluster.members.config_epoch
         while self._queue and layer.registry.cluster.members.config_epoch == epoch:  # nothing follows a seal
             rank, _, queued = self._queue[0]
-            size_limit = busy_max if rank >= turn else EVALUATED_PER_TICK_MAX
-            if (size and size + queued.size > size_limit) or (
-                weight and weight + queued.weight > limits.ENTRY_BYTES_MAX
-            ):
+            size_limit = busy_max if rank >= turn else EVALUATED_PER_ENTRY_MAX
+            if size and (size + queued.size > size_limit or self._clock.monotonic() > until):
+                break
+            if weight and weight + queued.weight > limits.ENTRY_BYTES_MAX:
                 break
             self._pop_next_item()
             if queued.is_finished:
                 continue
             size = size + queued.size
             weight = weight + queued.weight
-            objection = self._objection(queued.item)
-            trial, outcomes = self._evaluate_item(layer, place, queued.item, in_flight)
-            if objection is not None:
-                unconfirmed.append((queued, replace_acceptances_with_refusals(outcomes, objection)))
-            elif queued.dry_run:
-                unconfirmed.append((queued, trial.attach_field_changes(outcomes)))
-            elif any(map(_changes_state, outcomes)):
-                queued.in_flight = True
-                layer.merge_overlay(trial)
-                if creators := self._quota.list_creators_in_trial(trial):
-                    in_flight.update(creators)
-                included.append(queued)
-                entry_outcomes.extend(outcomes)
-            elif all(_is_recorded_duplicate(self._machine, outcome) for outcome in outcomes):
-                queued.send_outcomes(outcomes)
-            else:
-                queued.in_flight = any(isinstance(outcome, Accepted) for outcome in outcomes)
-                unconfirmed.append((queued, outcomes))
-        return included, entry_outcomes, unconfirmed
+            draft.current = queued
+            trial = StateOverlay(layer, layer.chart)
+            outcomes = yield from trial.evaluate_item_in_steps(draft.place, queued.item)
+            if queued.size > 1:  # an entry may have been committed during a pause
+                in_flight = self._count_uncommitted_creators(layer)
+            if not queued.is_finished:  # else its deadline has passed during a pause
+                self._add_evaluated_item(draft, queued, trial, outcomes, in_flight)
 
-    def _evaluate_item(
-        self, layer: StateOverlay, place: Place, item: Item, in_flight: Counter[str]
-    ) -> tuple[StateOverlay, tuple[ItemOutcome, ...]]:
-        """Try ``item`` on a temporary layer above the state ``layer``.
+    def _count_uncommitted_creators(self, layer: StateOverlay) -> Counter[str]:
+        steps = chain(self._machine.pending.iter_transitions(), layer.steps)
+        return Counter(self._quota.list_project_creators(step.record for step in steps))
 
-        Return that temporary layer and the item's outcomes.
-
-        If the item is accepted, the caller merges the temporary layer into ``layer``.
-        """
-        trial = StateOverlay(layer, layer.chart)
-        outcomes = refuse_heartbeat_without_lease(trial, trial.evaluate_item(place, item))
+    def _add_evaluated_item(
+        self,
+        draft: EntryDraft,
+        queued: QueuedItem,
+        trial: StateOverlay,
+        outcomes: tuple[ItemOutcome, ...],
+        in_flight: Counter[str],
+    ) -> None:
+        """Decide what becomes of an item that was tried in the layer ``trial``, on top of the draft's layer."""
+        layer = draft.layer
+        outcomes = refuse_heartbeat_without_lease(trial, outcomes)
         excess = self._quota.explain_exceeded_quota(trial, in_flight)
         if excess is not None:  # append none of it; only outcomes that repeat earlier records still hold
             outcomes = tuple(
                 o if _is_recorded_duplicate(layer, o) else _refuse_over_quota(layer, o, excess) for o in outcomes
             )
-        return trial, outcomes
+        objection = self._objection(queued.item)
+        if objection is not None:
+            draft.unconfirmed.append((queued, replace_acceptances_with_refusals(outcomes, objection)))
+        elif queued.dry_run:
+            draft.unconfirmed.append((queued, trial.attach_field_changes(outcomes)))
+        elif any(map(_changes_state, outcomes)):
+            queued.in_flight = True
+            layer.merge_overlay(trial)
+            if creators := self._quota.list_creators_in_trial(trial):
+                in_flight.update(creators)
+            draft.included.append(queued)
+            draft.outcomes.extend(outcomes)
+        elif all(_is_recorded_duplicate(self._machine, outcome) for outcome in outcomes):
+            queued.send_outcomes(outcomes)
+        else:
+            queued.in_flight = any(isinstance(outcome, Accepted) for outcome in outcomes)
+            draft.unconfirmed.append((queued, outcomes))
 
     def _pop_next_item(self) -> QueuedItem:
         rank, _, queued = heapq.heappop(self._queue)
@@ -422,30 +457,7 @@ class ProposalQueue:
         except NotLeader, NoQuorum:
             pass
         finally:  # also when the node stops meanwhile, so that no caller is left waiting
-            _send_outcomes_if_confirmed(unconfirmed, confirmed)
-
-
-def _answer_callers_of_entry(
-    included: list[QueuedItem], unconfirmed: list[UnconfirmedOutcomes], commit: CommitResult, applied: object
-) -> None:
-    """Send the outcomes of all items that were evaluated for a log entry, once ``commit`` says what became of it.
-
-    A commit also confirms this node's leadership, and with it the ``unconfirmed`` outcomes of the items that did not
-    enter the log.
-    """
-    if commit is CommitResult.COMMITTED and isinstance(applied, Applied):
-        outcomes = iter(applied.outcomes)
-        for queued in included:
-            queued.send_outcomes(list(islice(outcomes, queued.size)))
-    else:
-        lost = build_not_admitted_response(Code.NO_LEADER, "leadership was lost and the entry was discarded")
-        for queued in included:
-            queued.send_same_outcome(
-                lost
-                if commit is CommitResult.REFUSED
-                else build_unknown_outcome_response("leadership was lost while it was on its way")
-            )
-    _send_outcomes_if_confirmed(unconfirmed, commit is CommitResult.COMMITTED)
+            send_outcomes_if_confirmed(unconfirmed, confirmed)
 
 
 def _resolve_future(future: EagerFuture[Sequence[Answer]], outcomes: Sequence[Answer]) -> None:
@@ -455,22 +467,6 @@ def _resolve_future(future: EagerFuture[Sequence[Answer]], outcomes: Sequence[An
         future.set_result_and_resume(outcomes)
     else:  # other outcomes may be sent while the queue is being changed, so their callers must not run now
         future.set_result(outcomes)
-
-
-def _send_outcomes_if_confirmed(unconfirmed: list[UnconfirmedOutcomes], confirmed: bool) -> None:
-    for queued, outcomes in unconfirmed:
-        if confirmed:
-            queued.send_outcomes(outcomes)
-        elif queued.in_flight:
-            queued.send_same_outcome(
-                build_unknown_outcome_response(
-                    "an earlier proposal with this key was on its way when leadership was lost"
-                )
-            )
-        else:
-            queued.send_same_outcome(
-                build_not_admitted_response(Code.NO_LEADER, "leadership could not be confirmed for this outcome")
-            )
 
 
 def _changes_state(outcome: ItemOutcome) -> bool:

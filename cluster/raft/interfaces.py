@@ -41,7 +41,10 @@ class EntryQueue(Protocol):
         ...
 
     def build_next_entry(self, term: int, stamp: int) -> tuple[bytes, ProposalCallback] | None:
-        """Return the next entry to append, with the timestamp `stamp` (microseconds), or None if nothing waits."""
+        """Return the next entry to append, with the timestamp `stamp` (microseconds), or None if none is ready.
+
+        A large entry takes several calls, and keeps the timestamp of the first.
+        """
         ...
 
     def has_accept_clocks_command(self) -> bool:
@@ -52,7 +55,7 @@ class EntryQueue(Protocol):
 class StateMachine(Protocol):
     """Applies the committed log entries for Raft. An exception in the state machine ends the process."""
 
-    def prepare(self, payload: bytes) -> asyncio.Future[None] | None:
+    def prepare(self, index: int, term: int, payload: bytes) -> asyncio.Future[None] | None:
         """Start any slow work that applying a committed entry needs, or return None if there is none.
 
         Raft goes on storing entries and voting until the work is done. It may also apply an entry unprepared.

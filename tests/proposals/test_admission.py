@@ -7,6 +7,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from chaos.workload.solo import Solo, the_chart
+from cluster.common.slices import run_without_pauses
 from cluster.config import packaged_chart
 from cluster.proposals.admission import AdmissionChecker
 from swoosh import canonical, limits, signing
@@ -36,9 +37,11 @@ class Gate:
         signature = signing.sign_to_base64url(
             self.solo.keys[signer], signing.build_batch_bytes_to_sign(documents, self.solo.machine.cluster_id)
         )
-        return self.admission.admit_or_refuse_batch(
-            {"proposals": documents, "signer": self.solo.principals[signer], "signature": signature}
-        )
+        batch = {"proposals": documents, "signer": self.solo.principals[signer], "signature": signature}
+        return run_without_pauses(self.admission.admit_or_refuse_batch(batch))
+
+    def recheck(self, item):
+        return run_without_pauses(self.admission.recheck_forwarded_item(item))
 
     def fact(self, by: str) -> FactItem | Refused:
         sent = self.solo.fact_item("capacity", "default", {"units_free": 1}, by=by).sent
@@ -231,21 +234,18 @@ def test_the_leader_checks_signatures_on_keys_councils_and_policy_itself(gate: G
     forged = ProposalItem(canonical.encode({**gate.signed("POLICY_QUARANTINE_RELEASED"), "signature": "AAAA"}))
     plain = ProposalItem(canonical.encode({**gate.signed(), "signature": "AAAA"}))
     assert isinstance(sound, ProposalItem)
-    assert gate.admission.recheck_forwarded_item(sound) is None
-    assert gate.admission.recheck_forwarded_item(plain) is None, "verified once, where it was taken"
-    assert gate.admission.recheck_forwarded_item(forged) is not None
-    assert (
-        gate.admission.recheck_forwarded_item(SignedBatchItem(gate.solo.principals["op"], "AAAA", (forged,)))
-        is not None
-    )
+    assert gate.recheck(sound) is None
+    assert gate.recheck(plain) is None, "verified once, where it was taken"
+    assert gate.recheck(forged) is not None
+    assert gate.recheck(SignedBatchItem(gate.solo.principals["op"], "AAAA", (forged,))) is not None
 
 
 def test_the_leader_does_not_accept_forged_votes(gate: Gate) -> None:
     signed = gate.signed("COUNCIL_REELECTION_CALLED")
     taken = gate.admission.admit_or_refuse_proposal(signed)
     assert isinstance(taken, ProposalItem)
-    assert gate.admission.recheck_forwarded_item(taken) is None
-    assert gate.admission.recheck_forwarded_item(taken._replace(voters=(gate.solo.principals["ed"],))) is not None
+    assert gate.recheck(taken) is None
+    assert gate.recheck(taken._replace(voters=(gate.solo.principals["ed"],))) is not None
 
 
 @pytest.mark.parametrize(

@@ -13,8 +13,9 @@ import pytest
 from chaos.workload import steer
 from chaos.workload.solo import TERM, Solo, next_build, next_chart, the_chart
 from cluster.proposals.pacing import (
+    ENTRY_EVALUATION_SECONDS_MAX,
     ENTRY_FILL_SECONDS_MAX,
-    EVALUATED_PER_TICK_MAX,
+    EVALUATED_PER_ENTRY_MAX,
     LIGHT_CALLER_SECONDS,
     RETURN_WAIT_SECONDS,
     RETURNING_CALLERS_MIN,
@@ -364,7 +365,7 @@ async def test_new_proposals_are_refused_at_once_if_they_would_wait_too_long(lea
 
 
 async def test_callers_are_served_in_turn_and_each_in_order(leader: Leader) -> None:
-    flood = [leader.created(f"pam-{number}") for number in range(2 * EVALUATED_PER_TICK_MAX)]
+    flood = [leader.created(f"pam-{number}") for number in range(2 * EVALUATED_PER_ENTRY_MAX)]
     _ = await leader.ask(*flood)
     _ = await leader.ask(*(by(leader, "ivy", f"ivy-{number}") for number in range(3)))
     served = await projects(leader)
@@ -381,14 +382,14 @@ async def test_what_comes_in_one_request_stays_in_order_whoever_signed_it(leader
 
 @pytest.mark.slow
 async def test_a_flood_makes_short_entries_only_while_there_are_light_callers(leader: Leader) -> None:
-    _ = await leader.ask(*(leader.created(f"pam-{number}") for number in range(4 * EVALUATED_PER_TICK_MAX)))
-    assert len(await projects(leader)) == EVALUATED_PER_TICK_MAX
+    _ = await leader.ask(*(leader.created(f"pam-{number}") for number in range(4 * EVALUATED_PER_ENTRY_MAX)))
+    assert len(await projects(leader)) == EVALUATED_PER_ENTRY_MAX
     _ = await leader.ask(by(leader, "ivy", "ivy"))
     served = await projects(leader)
     assert "ivy" in served[:2] and len(served) == SHORT_ENTRY_PROPOSALS_MAX
     assert len(await projects(leader)) == SHORT_ENTRY_PROPOSALS_MAX
     leader.clock.advance(LIGHT_CALLER_SECONDS)
-    assert len(await projects(leader)) == EVALUATED_PER_TICK_MAX
+    assert len(await projects(leader)) == EVALUATED_PER_ENTRY_MAX
 
 
 async def filling(leader):
@@ -478,6 +479,61 @@ async def test_a_light_caller_overtakes_the_first_batch_of_another(leader: Leade
     assert [answer.project for answer in await batch if accepted(answer)] == names
 
 
+@pytest.fixture
+def short_slices(monkeypatch):
+    monkeypatch.setattr("cluster.common.slices.STEPS_PER_SLICE_MAX", 2)
+
+
+def three_creations(leader):
+    documents = [leader.solo.document("PROJECT_CREATED", {"brief": "b"}, project=name, signer="op") for name in "abc"]
+    return leader.solo.batch(documents, "op")
+
+
+async def test_a_long_batch_is_evaluated_over_several_ticks_and_keeps_its_first_stamp(leader, short_slices):
+    batch = await leader.ask(three_creations(leader))
+    began_us = max(leader.clock.wall_us(), leader.solo.machine.position.stamp_us + 1)
+    kicks = leader.raft.kicks
+    assert await leader.gather() is None
+    assert leader.proposals.has_pending_items() and leader.raft.kicks > kicks
+    leader.clock.advance(1)
+    late = await leader.ask(leader.created("late"))
+    assert decode_entry(await leader.gather()).stamp_us == began_us
+    await leader.commit()
+    assert [accepted(answer).project for answer in await batch] == ["a", "b", "c"]
+    assert await projects(leader) == ["late"] and accepted(await one(late))
+
+
+@pytest.mark.parametrize("cause", ["refusal", "deadline", "new term"])
+async def test_a_batch_that_is_given_up_in_a_pause_is_never_appended(leader, short_slices, cause):
+    batch = await leader.ask(three_creations(leader), within=5)
+    assert await leader.gather() is None
+    if cause == "refusal":
+        leader.proposals.refuse_queued_items("n1 does not lead")
+    elif cause == "deadline":
+        leader.clock.advance(6)
+    else:
+        leader.raft.term += 1
+    assert await leader.gather() is None
+    assert [unavailable(answer)[1] for answer in await batch] == [False] * 3
+    assert not leader.proposals.has_pending_items()
+
+
+async def test_what_shares_a_discarded_entry_is_told_so(leader, short_slices):
+    noted = []
+    leader.proposals.enqueue_note(OutboxDeliveredItem("slurp", ()), noted.append)
+    others = await leader.ask(leader.created("first"), leader.stale(), three_creations(leader))
+    assert await leader.gather() is None
+    leader.proposals.refuse_queued_items("n1 does not lead")
+    assert [unavailable(answer) for answer in await others] == [(Code.NO_LEADER, False)] * 5
+    assert noted == [False]
+
+
+async def test_an_entry_takes_no_more_items_once_they_have_been_slow(leader):
+    leader.proposals._objection = lambda item: leader.clock.advance(0.6 * ENTRY_EVALUATION_SECONDS_MAX)
+    _ = await leader.ask(*map(leader.created, "abc"))
+    assert await projects(leader) == ["a", "b"]
+
+
 async def test_only_those_who_have_much_waiting_are_refused(leader: Leader) -> None:
     _ = await leader.ask(*[leader.stale()] * (int(WAIT_SECONDS_MAX / EXPECTED_SECONDS_PER_ITEM) + 1))
     assert unavailable(await one(await leader.ask(leader.stale()))) == (Code.OVERLOADED, False)
@@ -496,7 +552,7 @@ async def test_a_full_queue_turns_away_whoever_stands_last(leader: Leader, monke
 
 
 async def test_what_was_turned_away_does_not_count_as_a_turn(leader: Leader) -> None:
-    flood = await leader.ask(*(leader.created(f"pam-{number}") for number in range(EVALUATED_PER_TICK_MAX)))
+    flood = await leader.ask(*(leader.created(f"pam-{number}") for number in range(EVALUATED_PER_ENTRY_MAX)))
     leader.proposals.refuse_queued_items("n1 does not lead")
     _ = await flood
     _ = await leader.ask(*(by(leader, "ivy", f"ivy-{number}") for number in range(5)))
@@ -545,7 +601,7 @@ async def test_the_size_of_the_queue_in_bytes_is_limited(leader: Leader, monkeyp
 
 
 async def test_many_refusals_are_judged_in_slices(leader: Leader) -> None:
-    flood = await leader.ask(*[leader.stale(key=f"flood{number}") for number in range(2 * EVALUATED_PER_TICK_MAX)])
+    flood = await leader.ask(*[leader.stale(key=f"flood{number}") for number in range(2 * EVALUATED_PER_ENTRY_MAX)])
     paused = await leader.ask(leader.paused())
     kicks = leader.raft.kicks
     assert await leader.gather() is None

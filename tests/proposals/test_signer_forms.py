@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from chaos.workload.solo import ELECTORS, Solo, the_chart
+from cluster.common.slices import run_without_pauses
 from cluster.proposals.admission import AdmissionChecker
 from cluster.providers.hmmm_votes import Tally, VoteCollector, build_certificate_inputs
 from swoosh import entry, signing
@@ -70,9 +71,8 @@ def test_batches_accept_every_form_of_a_signer(form: str) -> None:
     signature = signing.sign_to_base64url(
         solo.keys["pam"], signing.build_batch_bytes_to_sign(members, solo.machine.cluster_id)
     )
-    item = house.admission.admit_or_refuse_batch(
-        {"proposals": members, "signer": house.spelled("pam"), "signature": signature}
-    )
+    batch = {"proposals": members, "signer": house.spelled("pam"), "signature": signature}
+    item = run_without_pauses(house.admission.admit_or_refuse_batch(batch))
     assert not isinstance(item, Refused), item
     assert all(isinstance(outcome, Accepted) for outcome in solo.apply(item).outcomes)
 

@@ -120,7 +120,7 @@ class Recorder:
     def has_accept_clocks_command(self) -> bool:
         return False
 
-    def prepare(self, payload: bytes) -> None:
+    def prepare(self, index: int, term: int, payload: bytes) -> None:
         """This machine needs nothing before an entry."""
 
     def on_role_changed(self, role: Role, term: int, leader: str | None) -> None:
