@@ -40,6 +40,8 @@ from swoosh.client import Client, Draft
 
 BLOCK_SECONDS_MAX = 0.1
 GROWTH_MAX = 15
+FIRST_CALL_FACTOR_MAX = 5
+"""A first call of WHOOSH's routes may cost this multiple of the second, or else as much as one block."""
 NOTICEABLE_SECONDS = 0.02
 """The growth of less work than this is mostly noise."""
 _READY_POLL_SECONDS = 0.05
@@ -90,7 +92,13 @@ async def run_benchmark(share: float, seconds: float, directory: Path) -> RunVer
     print(f"The node was ready after {large.ready_seconds:.1f} s, and at a tenth after {small.ready_seconds:.1f} s.")
     limits = f"a block of {1_000 * BLOCK_SECONDS_MAX:.0f} ms, or {GROWTH_MAX} times the CPU time"
     print(f"Rows with more than {limits}: {'; '.join(missed) or 'none'}")
-    return RunVerdict.VIOLATED if missed else RunVerdict.HELD
+    slow = [name for name, costs in large.calls.items() if "/api/v1/" in name and _is_first_call_slow(*costs)]
+    print(f"WHOOSH's routes whose first call after a start is slow: {'; '.join(slow) or 'none'}")
+    return RunVerdict.VIOLATED if missed or slow else RunVerdict.HELD
+
+
+def _is_first_call_slow(first: Cost, second: Cost) -> bool:
+    return first.cpu > max(FIRST_CALL_FACTOR_MAX * second.cpu, BLOCK_SECONDS_MAX)
 
 
 async def _measure_size(sizes: Sizes, seconds: float, directory: Path) -> Measurement:

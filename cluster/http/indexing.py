@@ -10,6 +10,7 @@ from contextlib import contextmanager
 import structlog
 from aiohttp import web
 
+from cluster.common.slices import SLICE_SECONDS
 from cluster.node.boards import BoardProjectTracker
 from cluster.node.indexes import LazyProjectIndex
 from cluster.node.node import Node
@@ -17,12 +18,11 @@ from cluster.runtime.clock import compute_seconds_to_next_multiple
 from swoosh.machine import FATAL_ERRORS
 
 CATCH_UP_POLL_SECONDS = 0.05
-READINESS_DELAY_SECONDS_MAX = 4.5
+READINESS_DELAY_SECONDS_MAX = 4.8
 """The readiness probe waits this long for the first pass. After that, a slow first answer is better than none."""
 FEW_PROJECTS = 200
 """A caller hardly notices reading so many, so they neither delay readiness nor start another pass."""
 CHECK_SECONDS = 5.0
-PROJECTS_BETWEEN_PAUSES = 24
 
 _log = structlog.get_logger(__name__)
 
@@ -67,13 +67,16 @@ class IndexBuilder:
 
     async def _index_changed_projects(self) -> None:
         machine = self._node.machine
-        for number, project_id in enumerate(reversed(machine.project_ids()), 1):  # the order of the search for boards
+        clock = self._node.clock
+        pause_at = clock.monotonic() + SLICE_SECONDS
+        for project_id in reversed(machine.project_ids()):  # the order of the search for boards
             self._boards.scan_next_project(machine)
             for index in self._indexes:
                 with _log_errors(project=project_id):
                     await index.reindex_if_changed(project_id)
-            if number % PROJECTS_BETWEEN_PAUSES == 0:
-                await self._node.clock.sleep(0)
+            if clock.monotonic() >= pause_at:
+                await clock.sleep(0)
+                pause_at = clock.monotonic() + SLICE_SECONDS
 
 
 @contextmanager

@@ -69,7 +69,7 @@ class LazyProjectIndex(ABC):
         self._changed.remove(project_id)
         try:
             await self._reindex_project(project_id)
-        except asyncio.CancelledError:  # the caller has disconnected, so the next one does it
+        except BaseException:  # the next reader tries again, and gets an error rather than an incomplete list
             self._changed.add(project_id)
             raise
 

@@ -42,6 +42,8 @@ class LeaderBackgroundWork:
         self._boots_default = boots_default
         self._leadership: LeaderTermContext | None = None
         self.automatic: AutomaticProposer | None = None
+        self.postpones_sweep: Callable[[], bool] = lambda: False
+        """Says whether the node needs its time to become ready, which lasts only seconds."""
         self._tasks: list[asyncio.Task[None]] = []
         self._ending: list[asyncio.Task[None]] = []
         """Cancelled tasks that may not have ended yet."""
@@ -54,7 +56,10 @@ class LeaderBackgroundWork:
         self.stop()
         self._leadership = leadership
         automatic = self.automatic = AutomaticProposer(
-            leadership, boots_default=self._boots_default, rejoining_stores=self._rejoining_stores
+            leadership,
+            boots_default=self._boots_default,
+            rejoining_stores=self._rejoining_stores,
+            postpones_sweep=lambda: self.postpones_sweep(),
         )
         leadership.on_applied.append(automatic.on_applied)
         jobs = [automatic.run(), *(self._run_provider(provider, leadership) for provider in providers)]

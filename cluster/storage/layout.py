@@ -99,7 +99,7 @@ def build_row_key(path: tuple[str, ...]) -> tuple[ColumnFamily, bytes]:
 
 def decode_row_path(key: bytes) -> tuple[str, ...]:
     """Decode the key of a project's row into the row's path."""
-    return tuple(part.decode() for part in key.split(_NUL, _ROW_PATH_PARTS_MAX - 1))
+    return tuple(key.decode().split("\0", _ROW_PATH_PARTS_MAX - 1))
 
 
 def join_key_parts(*parts: str) -> bytes:

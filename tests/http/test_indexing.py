@@ -59,6 +59,11 @@ async def test_a_bug_with_one_project_is_logged_and_the_others_are_indexed(resta
         await pass_time(node, 1)
     assert not builder.delays_readiness and projects.ids == ["a", "c"]
     assert [(each["event"], each["project"]) for each in lines] == [("a project could not be indexed", "b")]
+    with pytest.raises(ZeroDivisionError):
+        await projects.reindex_changed_projects()
+    monkeypatch.undo()
+    await projects.reindex_changed_projects()
+    assert projects.ids == ["a", "b", "c"]
 
 
 async def test_readiness_waits_only_a_few_seconds(restarted):

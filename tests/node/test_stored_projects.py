@@ -43,6 +43,17 @@ async def assert_not_loaded_for(leader, seconds):
     assert leader.machine.cache.loads == loads and "atlas" not in leader.machine.cache
 
 
+async def test_the_sweep_waits_while_the_node_gets_ready(leader):
+    is_indexing = True
+    proposer = AutomaticProposer(leader.leadership, boots_default=True, postpones_sweep=lambda: is_indexing)
+    async with running(proposer.run()):
+        await leader.pass_time(2)
+        assert not proposer._idle_projects
+        is_indexing = False
+        await leader.pass_time(1)
+        assert "atlas" in proposer._idle_projects
+
+
 async def test_a_lease_ends_in_a_project_that_was_idle(leader):
     async with sweeping(leader):
         await assert_not_loaded_for(leader, 2)
