@@ -136,9 +136,7 @@ def _read_backup_contents(data: bytes) -> object:
 
 
 def _read_history_state(path: Path) -> object:
-    return history.read_part_initial_state(
-        history.HistoryPart(path.parent, history.LogMark(0, 0), ()), frozenset({"atlas"})
-    )
+    return history.read_state_file(path, "atlas")
 
 
 def _list_example_history_states() -> list[bytes]:

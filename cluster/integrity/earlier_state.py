@@ -1,21 +1,25 @@
 """Reconstructs the state that one project had after an earlier log entry.
 
 The module runs as a process of its own (`python -m cluster.integrity.earlier_state`). It begins with the nearest state
-that the history keeps (cluster/storage/history.py), and applies the later entries again. Guards read only the project
-itself and the registry that all projects share, so proposals for other projects are left out, and the work depends
-little on the number of projects. A restored cluster continues the log of an earlier cluster, so each entry is applied
-under the id of the cluster that wrote it.
+that the history keeps (cluster/storage/history.py), and applies the later entries again. For a busy project, that state
+is only a few hundred steps away. Guards read only the project itself and the registry that all projects share, so
+proposals for other projects are left out, and the work depends little on the number of projects. A restored cluster
+continues the log of an earlier cluster, so each entry is applied under the id of the cluster that wrote it.
 
-The node sends this process length-prefixed frames, in this order: the query; lists of the entries that are newer than
-the history, followed by an empty list; and the ledger entries of the idempotency keys that this process then asks for.
+The node and this process exchange length-prefixed frames. The node sends the query. This process then asks for what it
+needs: with an index for log entries that are newer than the history, and with a list of idempotency keys for their
+ledger entries. Its last frame is the result.
+
 Every query waits for this process to start, so the module imports little.
 """
 
 import os
 import sys
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import batched
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, Protocol
 
 import msgspec
 
@@ -23,7 +27,7 @@ from cluster.integrity.replay import LogReplay
 from cluster.runtime.system import exit_when_parent_dies
 from cluster.storage import history
 from cluster.storage.charts import packaged_chart
-from cluster.storage.history import History, HistoryEntry, HistoryPart, LogMark
+from cluster.storage.history import History, HistoryEntry, HistoryPart, LogMark, SavedState
 from swoosh import diff, idempotency, state
 from swoosh import entry as log_entry
 from swoosh.chart import Chart
@@ -42,6 +46,8 @@ NICENESS = 10
 """The process that reconstructs an earlier state raises its nice value by this much, so that it runs at a lower
 priority than the node.
 """
+ENTRIES_PER_LEDGER_REQUEST = 32
+"""The node is asked for the idempotency keys of this many log entries at once."""
 
 
 class AncestorCluster(msgspec.Struct, frozen=True):
@@ -137,42 +143,55 @@ class _ProposalProjectAndKey(msgspec.Struct):
     idem_key: str = ""
 
 
+class NodeData(Protocol):
+    """Provides what a replay needs and only the running node has."""
+
+    def read_entries(self, index: int) -> list[HistoryEntry]:
+        """Return some log entries from ``index`` on, or none if the node's log does not hold that entry."""
+
+    def read_ledger(self, keys: list[LedgerKey]) -> list[LedgerRow]:
+        """Return the ledger entries of those of the ``keys`` that have one."""
+
+
+class _NodePipes:
+    """Implements `NodeData` by asking the node that has started this process."""
+
+    def __init__(self, requests: IO[bytes], responses: IO[bytes]) -> None:
+        self._requests = requests
+        self._responses = history.read_frames(responses.read)
+
+    def send(self, value: object) -> None:
+        self._requests.write(history.encode_frame(value))
+        self._requests.flush()
+
+    def receive(self, kind: Any) -> Any:
+        return msgspec.msgpack.decode(next(self._responses), type=kind)
+
+    def read_entries(self, index: int) -> list[HistoryEntry]:
+        self.send(index)
+        entries: list[HistoryEntry] = self.receive(list[HistoryEntry])
+        return entries
+
+    def read_ledger(self, keys: list[LedgerKey]) -> list[LedgerRow]:
+        self.send(keys)
+        rows: list[LedgerRow] = self.receive(list[LedgerRow])
+        return rows
+
+
 def main() -> int:
     """Read one query from standard input, and write its result to standard output."""
     exit_when_parent_dies()
     os.nice(NICENESS)
-    frames = history.read_frames(sys.stdin.buffer.read)
-    output = sys.stdout.buffer
-    _send_frame(
-        output, reconstruct_past_state(_receive_frame(frames, PastStateQuery), frames, output, packaged_chart())
-    )
+    node = _NodePipes(sys.stdout.buffer, sys.stdin.buffer)
+    node.send(reconstruct_past_state(node.receive(PastStateQuery), node, packaged_chart()))
     return 0
 
 
-def reconstruct_past_state(
-    query: PastStateQuery, frames: Iterator[bytes], output: IO[bytes], chart: Chart
-) -> PastStateResult:
-    """Reconstruct the state that a query asks for.
-
-    ``frames`` yields the further frames from the node, and requests to the node are written to ``output``.
-    """
+def reconstruct_past_state(query: PastStateQuery, node: NodeData, chart: Chart) -> PastStateResult:
+    """Reconstruct the state that a query asks for."""
     try:
-        newer = list(_receive_newer_entries(frames))  # read all, or the node would write to a process that has ended
-        parts = _select_history_parts(query)
-        if not parts:
-            return StateNotKept(TOO_OLD_REASON)
-        events, at = _collect_replay_events(query, parts, newer)
-        _send_frame(
-            output,
-            [
-                key
-                for event in events
-                if not isinstance(event, HistoryPart)
-                for key in _iter_batch_idempotency_keys(event[2])
-            ],
-        )
-        ledger = _receive_frame(frames, list[LedgerRow])
-        return _replay_events(query, parts[0], events, at, ledger, chart)
+        start = _read_nearest_state(query)
+        return StateNotKept(TOO_OLD_REASON) if start is None else _replay_from(start, query, node, chart)
     except FileNotFoundError:
         return StateNotKept(TOO_OLD_REASON)  # it was removed by now
     except history.HistoryFileUnreadable as error:
@@ -181,12 +200,28 @@ def reconstruct_past_state(
         return StateNotKept(str(error))
 
 
-def _select_history_parts(query: PastStateQuery) -> list[HistoryPart]:
-    """Return the part of the history in which the replay for a query starts, and all later parts."""
-    first = query.since or query.upto
-    parts = History(Path(query.directory)).list_parts()
-    begun = sum(_is_entry_at_or_before(first, part.begin) for part in parts)
-    return parts[begun - 1 :] if begun else []
+def _read_nearest_state(query: PastStateQuery) -> SavedState | None:
+    """Read the newest state at which the replay for a query can begin. Return None if the history begins later."""
+
+    def is_early_enough(mark: LogMark) -> bool:
+        return _is_entry_at_or_before(query.upto, mark) and _is_entry_at_or_before(query.since or query.upto, mark)
+
+    parts = [part for part in History(Path(query.directory)).list_parts() if is_early_enough(part.begin)]
+    if not parts:
+        return None
+    # The node saves into the part before until the check of a snapshot has begun the next part.
+    saved = [each for part in parts[-2:] for each in part.list_project_states(query.project)]
+    for mark, file in sorted(saved, reverse=True):
+        if mark > parts[-1].begin and is_early_enough(mark):
+            with suppress(CorruptDataError, OSError):  # an earlier state gives the same result
+                found = history.read_state_file(file, query.project)
+                if _get_mark(found) == mark and any(path == (query.project,) for path, _ in found.rows):
+                    return found
+    return history.read_part_initial_state(parts[-1], query.project)
+
+
+def _get_mark(saved: SavedState) -> LogMark:
+    return LogMark(saved.header.position.index, saved.header.position.stamp_us)
 
 
 def _is_entry_at_or_before(place: LogMark, entry: LogMark) -> bool:
@@ -197,53 +232,64 @@ def _is_entry_at_or_before(place: LogMark, entry: LogMark) -> bool:
     return entry.index <= place.index and entry.stamp_us <= place.stamp_us
 
 
-def _collect_replay_events(
-    query: PastStateQuery, parts: list[HistoryPart], newer: list[HistoryEntry]
-) -> tuple[list[ReplayEvent], LogMark]:
-    """Collect the log events that concern the query's project, up to the requested position.
-
-    Return them with the mark of the last entry at that position.
+def _iterate_replay_events(
+    query: PastStateQuery, node: NodeData, at: LogMark
+) -> Iterator[tuple[LogMark, ReplayEvent | None]]:
+    """Yield the position of each log entry after ``at`` up to the requested position, with what concerns the query's
+    project in that entry, or None.
 
     Raise ``CorruptDataError`` if entries are missing or damaged.
     """
-    events = list[ReplayEvent]()
-    at = parts[0].begin
     about = frozenset((query.project, CLUSTER))
-    for place, event in _iterate_log_entries(query, parts, newer):
+    for place, event in _iterate_log_entries(query, node, at.index):
         if at.index == query.upto.index:
-            break
-        if place.index <= at.index:
-            continue  # the node sent it, but the history has it by now
+            return
         if place.index != query.get_next_index(at.index):
-            raise CorruptDataError(f"entry {query.get_next_index(at.index)} is not kept")
-        following = LogMark(place.index, max(at.stamp_us, place.stamp_us))
-        if not _is_entry_at_or_before(query.upto, following):
             break
-        at = following
-        if isinstance(event, HistoryPart):
-            events.append(event)
-        elif event is not None and (items := tuple(_filter_items_by_project(event[2].items, about))):
-            events.append((*event[:2], event[2]._replace(items=items)))
-    else:
-        if at.index < query.upto.index:
-            raise CorruptDataError(f"entry {query.get_next_index(at.index)} is not kept")
-    return events, at
+        at = LogMark(place.index, max(at.stamp_us, place.stamp_us))
+        if not _is_entry_at_or_before(query.upto, at):
+            return
+        if event is None or isinstance(event, HistoryPart):
+            yield at, event
+        else:
+            items = tuple(_filter_items_by_project(event[2].items, about))
+            yield at, (*event[:2], event[2]._replace(items=items)) if items else None
+    if at.index < query.upto.index:
+        raise CorruptDataError(f"entry {query.get_next_index(at.index)} is not kept")
 
 
 def _iterate_log_entries(
-    query: PastStateQuery, parts: list[HistoryPart], newer: list[HistoryEntry]
+    query: PastStateQuery, node: NodeData, after: int
 ) -> Iterator[tuple[LogMark, ReplayEvent | None]]:
-    """Yield every log entry in the history ``parts`` and then in ``newer``, each with its position.
+    """Yield the log entries after the index ``after``, first from the history and then from the node, each with its
+    position.
+    """
+    previous = None
+    while previous != after:  # meanwhile, entries may have moved from the node's log into the history
+        previous = after
+        for place, event in _iterate_history_entries(query, after):
+            yield place, event
+            after = place.index
+        while after < query.upto.index and (entries := node.read_entries(after + 1)):
+            yield from map(_decode_entry, entries)
+            after = entries[-1][0]
+
+
+def _iterate_history_entries(query: PastStateQuery, after: int) -> Iterator[tuple[LogMark, ReplayEvent | None]]:
+    """Yield the history's entries after the index ``after``, and open no file that ends before them.
 
     The first entry of a restored cluster is not stored. In its place, yield the history part that holds the state after
     that entry.
     """
     firsts = [query.get_next_index(each.last) for each in query.earlier]
-    for part in parts:
-        if part.begin.index in firsts:
+    for part in History(Path(query.directory)).list_parts():
+        if part.begin.index in firsts and part.begin.index > after:
             yield part.begin, part
-        yield from map(_decode_entry, history.read_part_entries(part))
-    yield from map(_decode_entry, newer)
+        later = part._replace(logs=tuple(end for end in part.logs if end.index > after))
+        for entry in history.read_part_entries(later):
+            if entry[0] > after:
+                yield _decode_entry(entry)
+                after = entry[0]
 
 
 def _decode_entry(entry: HistoryEntry) -> tuple[LogMark, FilteredEntry | None]:
@@ -252,11 +298,6 @@ def _decode_entry(entry: HistoryEntry) -> tuple[LogMark, FilteredEntry | None]:
         return LogMark(index, 0), None
     decoded = log_entry.decode_entry(data)
     return LogMark(index, decoded.stamp_us), (index, term, decoded)
-
-
-def _receive_newer_entries(frames: Iterator[bytes]) -> Iterator[HistoryEntry]:
-    while entries := _receive_frame(frames, list[HistoryEntry]):
-        yield from entries
 
 
 def _filter_items_by_project(items: Iterable[Item | Note], about: frozenset[str]) -> Iterator[Item]:
@@ -291,59 +332,73 @@ def _decode_project_and_key(item: ProposalItem) -> _ProposalProjectAndKey:
     return msgspec.json.decode(item.sent, type=_ProposalProjectAndKey)
 
 
-def _load_initial_state(part: HistoryPart, project: str, ledger: list[LedgerRow]) -> MemorySource:
-    """Load the state with which the history ``part`` begins, limited to ``project`` and the data that all projects
-    share.
+class _ProjectReplay:
+    """Applies the events of a replay to one project, and collects the steps that the query asks for."""
 
-    Rows of ``ledger`` that were written after that state are left out.
-    """
-    opening, rows = history.read_part_initial_state(part, frozenset((project, CLUSTER)))
-    source = MemorySource((), opening.position)
-    decoded = ((name, key, idempotency.decode_ledger_entry(row)) for name, key, row in ledger)
-    earlier = tuple(each for each in decoded if each[2].index <= opening.position.index)
-    facts = tuple(msgspec.json.decode(fact, type=StoredFact) for fact in opening.facts)
-    source.commit(Applied(opening.position, rows=tuple(rows), ledger=earlier, facts=facts))
-    return source
+    def __init__(self, query: PastStateQuery, chart: Chart, start: SavedState) -> None:
+        self._query = query
+        self._chart = chart
+        self._begin_at(start)
+        self.steps = list[ReplayedStep]()
+
+    def _begin_at(self, start: SavedState) -> None:
+        position = start.header.position
+        facts = tuple(msgspec.json.decode(fact, type=StoredFact) for fact in start.header.facts)
+        self._source = MemorySource((), position)
+        self._source.commit(Applied(position, rows=tuple(start.rows), facts=facts))
+        self._replay = LogReplay(self._chart, self._query.get_cluster_id_at(position.index), self._source)
+
+    @property
+    def project(self) -> Project | None:
+        return self._replay.machine.project(self._query.project)
+
+    def add_ledger_rows(self, rows: list[LedgerRow]) -> None:
+        """Add the rows of the node's ledger that were written before the state at which the replay has begun."""
+        position = self._source.position()
+        decoded = ((name, key, idempotency.decode_ledger_entry(row)) for name, key, row in rows)
+        self._source.commit(Applied(position, ledger=tuple(row for row in decoded if row[2].index <= position.index)))
+
+    def apply_restore(self, part: HistoryPart) -> None:
+        before = self.project
+        self._begin_at(history.read_part_initial_state(part, self._query.project))
+        if self._is_asked(part.begin):
+            self.steps += _iter_cluster_restore_steps(before, self.project, part.begin.index)
+
+    def apply_entry(self, index: int, term: int, entry: LogEntry) -> None:
+        if self._is_asked(LogMark(index, entry.stamp_us)):
+            place = Place(index, term, entry.stamp_us)
+            self.steps += _preview_entry_steps(self._replay.machine, place, entry, self._query.project)
+        self._replay.apply(index, term, log_entry.encode(entry))
+
+    def _is_asked(self, place: LogMark) -> bool:
+        return self._query.since is not None and not _is_entry_at_or_before(self._query.since, place)
+
+    def build_result(self, at: LogMark) -> ReconstructedState:
+        project = self.project
+        rows = [] if project is None else list(state.iter_changed_rows(None, project))
+        return ReconstructedState(at, rows, self.steps)
 
 
-def _replay_events(
-    query: PastStateQuery,
-    begin: HistoryPart,
-    events: list[ReplayEvent],
-    at: LogMark,
-    ledger: list[LedgerRow],
-    chart: Chart,
-) -> ReconstructedState:
-    """Apply ``events`` to the initial state of the history part ``begin``, and return the project's resulting state.
-
-    ``at`` is the log position that the events lead to.
-    """
-
-    def start_replay(part: HistoryPart) -> LogReplay:
-        return LogReplay(
-            chart, query.get_cluster_id_at(part.begin.index), _load_initial_state(part, query.project, ledger)
-        )
-
-    replay = start_replay(begin)
-    steps = list[ReplayedStep]()
-    for event in events:
-        place = event.begin if isinstance(event, HistoryPart) else LogMark(event[0], event[2].stamp_us)
-        is_asked = query.since is not None and not _is_entry_at_or_before(query.since, place)
-        if isinstance(event, HistoryPart):
-            before = replay.machine.project(query.project)
-            replay = start_replay(event)
-            if is_asked:
-                steps += _iter_cluster_restore_steps(before, replay.machine.project(query.project), place.index)
-        else:
-            index, term, entry = event
-            if is_asked:
-                steps += _preview_entry_steps(replay.machine, Place(index, term, entry.stamp_us), entry, query.project)
-            replay.apply(index, term, log_entry.encode(entry))
-        if query.since is not None and len(steps) >= query.steps_max:
-            at = place
-            break
-    project = replay.machine.project(query.project)
-    return ReconstructedState(at, [] if project is None else list(state.iter_changed_rows(None, project)), steps)
+def _replay_from(start: SavedState, query: PastStateQuery, node: NodeData, chart: Chart) -> ReconstructedState:
+    """Apply the log entries after the state ``start``, and return the state that the query asks for."""
+    replay = _ProjectReplay(query, chart, start)
+    at = _get_mark(start)
+    for events in batched(_iterate_replay_events(query, node, at), ENTRIES_PER_LEDGER_REQUEST, strict=False):
+        entries = (event[2] for _, event in events if event is not None and not isinstance(event, HistoryPart))
+        keys = [key for entry in entries for key in _iter_batch_idempotency_keys(entry)]
+        ledger = node.read_ledger(keys) if keys else []
+        replay.add_ledger_rows(ledger)
+        for at, event in events:
+            if event is None:
+                continue
+            if isinstance(event, HistoryPart):
+                replay.apply_restore(event)
+                replay.add_ledger_rows(ledger)
+            else:
+                replay.apply_entry(*event)
+            if query.since is not None and len(replay.steps) >= query.steps_max:
+                return replay.build_result(at)
+    return replay.build_result(at)
 
 
 def _preview_entry_steps(machine: Machine, place: Place, entry: LogEntry, project: str) -> Iterator[ReplayedStep]:
@@ -365,15 +420,6 @@ def _iter_cluster_restore_steps(before: Project | None, after: Project | None, i
         last = after.regions.hlc_last
         changes = tuple(diff.diff_regions(before.regions, after.regions))
         yield ReplayedStep(index, after.seq, RESTORED_RECORD_NAME, last.signer, "", last.hlc, changes)
-
-
-def _receive_frame(frames: Iterator[bytes], kind: Any) -> Any:
-    return msgspec.msgpack.decode(next(frames), type=kind)
-
-
-def _send_frame(output: IO[bytes], value: object) -> None:
-    output.write(history.encode_frame(value))
-    output.flush()
 
 
 if __name__ == "__main__":

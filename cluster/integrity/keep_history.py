@@ -1,13 +1,21 @@
 """Copies the log entries between two checked snapshots into the history, before the node deletes them from its log."""
 
+from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 
 from cluster.integrity.stored import read_first_log_index, read_log
 from cluster.storage import kv
-from cluster.storage.history import History, HistoryLimits
+from cluster.storage.history import History, HistoryEntry, HistoryLimits
 from cluster.storage.kv import KeyValue
 from cluster.storage.store import Store
 from swoosh import observed_time
+from swoosh.entry import read_entry_stamp_us
+from swoosh.errors import CorruptDataError
+from swoosh.machine import Position
+
+FILE_ENTRY_BYTES = 8 << 20
+"""A file of the history ends once its entries have this size before compression, since it is read from its start."""
 
 
 def update_history(directory: Path, limits: HistoryLimits | None, target: KeyValue, base: KeyValue | None) -> None:
@@ -33,13 +41,28 @@ def update_history(directory: Path, limits: HistoryLimits | None, target: KeyVal
     after = history.list_parts()[-1].end_position.index
     try:
         if after < upto.index:
-            history.append_entries(read_log(target, after + 1, upto.index), upto)
+            _append_in_small_files(history, read_log(target, after + 1, upto.index), upto)
         if history.needs_new_part():
             history.start_part(store)
     finally:  # on a full disk, too
         if limits is not None:
             room = sum(part.size for part in history.list_parts()) + kv.measure_free_bytes(directory)
             history.prune_old_parts(min(limits.size, room // 2), _compute_history_cutoff_us(store, limits.age_us))
+
+
+def _append_in_small_files(history: History, entries: Iterable[HistoryEntry], upto: Position) -> None:
+    """Add ``entries``, which end at the position ``upto``, to the newest part of the history."""
+    waiting = list[HistoryEntry]()
+    size = 0
+    for index, term, data in entries:
+        waiting.append((index, term, data))
+        size += len(data or b"")
+        if data is not None and size >= FILE_ENTRY_BYTES and index < upto.index:
+            with suppress(CorruptDataError):  # an entry without a stamp cannot name a file, so the next one does
+                history.append_entries(waiting, Position(index, term, read_entry_stamp_us(data)))
+                waiting.clear()
+                size = 0
+    history.append_entries(waiting, upto)
 
 
 def _compute_history_cutoff_us(store: Store, age_us: int) -> int:

@@ -1,6 +1,6 @@
 """Reconstructs earlier states of projects in a child process (cluster/integrity/earlier_state.py), one at a time.
 
-The node only sends that process the newest log entries, in small slices, and checks the result against its records. So
+The node only sends that process the entries that it asks for, in slices, and checks the result against its records. So
 a reconstruction hardly delays callers or consensus, however far back it goes. The history of log entries may outlast
 the records of a project, but no state is shown whose records have been removed.
 """
@@ -132,21 +132,16 @@ class PastStateReader:
     async def _exchange_with_child(self, process: Process, question: PastStateQuery) -> PastStateResult:
         assert process.stdin is not None and process.stdout is not None
         process.stdin.write(encode_frame(question))
-        parts = self.history.list_parts()
-        index = parts[-1].end_position.index + 1 if parts else LATEST_LOG_POSITION
-        while index <= min(question.upto.index, self._raft.applied_index) and (
-            entries := self._raft.read_entry_payloads(index)
-        ):
-            process.stdin.write(encode_frame(entries))
-            await process.stdin.drain()
-            index = entries[-1][0] + 1
-        process.stdin.write(encode_frame([]))
-        response = await _read_frame(process.stdout, list[LedgerKey] | PastStateResult)
-        if not isinstance(response, list):
-            return response  # type: ignore[no-any-return]
-        process.stdin.write(encode_frame(await self._read_ledger_entries(response)))
-        answer: PastStateResult = await _read_frame(process.stdout, PastStateResult)
-        return answer
+        while True:
+            message: int | list[LedgerKey] | PastStateResult = await _read_frame(
+                process.stdout, int | list[LedgerKey] | PastStateResult
+            )
+            if isinstance(message, int):
+                process.stdin.write(encode_frame(self._raft.read_entry_payloads(message)))
+            elif isinstance(message, list):
+                process.stdin.write(encode_frame(await self._read_ledger_entries(message)))
+            else:
+                return message
 
     async def _read_ledger_entries(self, keys: list[LedgerKey]) -> list[tuple[str, str, bytes]]:
         """Read the stored outcomes for these idempotency keys. Keys without an outcome are left out."""

@@ -6,6 +6,8 @@ history/
     state.gz                every project and every fact in that state
     9120-1760840625123456.gz    the entries that follow, up to 9120, which has this stamp (µs)
     17033-1760840690654321.gz   the entries after 9120, up to 17033
+    projects/
+      3f…9a-412-1760840601000123.gz   one busy project, `@cluster` and every fact, after entry 412
   17033-1760840690654321/   the next part
 ```
 
@@ -13,9 +15,12 @@ A file gets its name only when it is complete. An earlier state is the one at th
 after it applied. So a new part begins when the last one has grown as large as a state, and old parts can be removed
 whole.
 
-The files are written by the process that checks snapshots, never by the node itself, which only removes them after an
-erasure. A backup has a copy of them, and so does the cluster that is restored from it. This module does not apply
-entries.
+These files are written by the process that checks snapshots. The node itself only removes them after an erasure. A
+backup has a copy of them, and so does the cluster that is restored from it. This module does not apply entries.
+
+The files in `projects/` are different. The node writes them (cluster/node/project_states.py), and they only shorten a
+replay. So they are neither synced nor copied, and a reader ignores one that is incomplete or damaged. They are inside a
+part that begins before them, so that every release removes them with that part, also after an erasure.
 """
 
 import errno
@@ -40,14 +45,18 @@ from cluster.storage.linked_files import link_or_copy
 from cluster.storage.store import Store
 from swoosh import canonical
 from swoosh.errors import DECODE_OR_DEPTH_ERRORS, CorruptDataError
+from swoosh.facts import StoredFact
+from swoosh.hashing import compute_raw_sha256
 from swoosh.machine import Position
-from swoosh.state import Row
+from swoosh.proposal import CLUSTER
+from swoosh.state import Project, Row, iter_changed_rows
 
 HISTORY_FORMAT_VERSION = 1
 HISTORY_DIRECTORY_NAME = "history"
 """Names the directory, inside a node's data directory, that holds the history of old log entries."""
 STATE_FILE_STEM = "state"
 HISTORY_FILE_SUFFIX = ".gz"
+PROJECT_STATES_DIRECTORY_NAME = "projects"
 PART_BYTES_MIN = 8 << 20
 """Sets how many bytes of log entries a part of the history holds at least before a new part begins.
 
@@ -55,6 +64,7 @@ Reading that many bytes takes about a second.
 """
 DAY_US = 86_400_000_000
 FRAME_LENGTH_BYTES = 4
+_COMPRESSION_LEVEL = 6
 _CHECK_CHUNK_BYTES = 1 << 20
 _FRAME_PIECE_BYTES = 4 << 20
 _GZIP_ERRORS = (gzip.BadGzipFile, EOFError, zlib.error)
@@ -117,7 +127,13 @@ class HistoryPart(NamedTuple):
     @property
     def size(self) -> int:
         """Return the total size of the files in this part of the history."""
-        return sum(file.stat().st_size for file in self.path.iterdir())
+        return sum((folder / name).stat().st_size for folder, _, names in self.path.walk() for name in names)
+
+    def list_project_states(self, project: str) -> list[tuple[LogMark, Path]]:
+        """Return the position and the file of each state of ``project`` that was saved in this part."""
+        prefix = _build_project_file_prefix(project)
+        files = (self.path / PROJECT_STATES_DIRECTORY_NAME).glob(f"{prefix}*")
+        return [(mark, file) for file in files if (mark := _parse_log_mark(Path(file.name.removeprefix(prefix))))]
 
 
 class StateFileHeader(msgspec.Struct, frozen=True):
@@ -125,6 +141,13 @@ class StateFileHeader(msgspec.Struct, frozen=True):
 
     position: Position
     facts: tuple[bytes, ...]
+
+
+class SavedState(NamedTuple):
+    """Holds what a replay for one project begins with: all facts, and the rows of that project and of ``@cluster``."""
+
+    header: StateFileHeader
+    rows: list[Row]
 
 
 class History:
@@ -174,6 +197,28 @@ class History:
         ) as file:
             for entry in entries:
                 file.write(encode_frame(entry))
+
+    def save_project_state(
+        self, position: Position, project: Project, cluster: Project, facts: Iterable[StoredFact]
+    ) -> None:
+        """Save a project, the project ``@cluster`` and all facts, as they were at ``position``.
+
+        Do nothing if no part begins at or before that position, as after an erasure.
+
+        Raises:
+            OSError: the file cannot be written, or its part is being removed.
+        """
+        parts = [part for part in self.list_parts() if part.begin.index <= position.index]
+        if not parts:
+            return
+        values: list[object] = [HISTORY_FORMAT_VERSION, StateFileHeader(position, tuple(map(canonical.encode, facts)))]
+        for name, each in {project.id: project, CLUSTER: cluster}.items():
+            values += [name, list(iter_changed_rows(None, each))]
+        content = gzip.compress(b"".join(map(encode_frame, values)), _COMPRESSION_LEVEL)
+        folder = parts[-1].path / PROJECT_STATES_DIRECTORY_NAME
+        folder.mkdir(exist_ok=True)  # without its parents, so that a part that an erasure has removed stays removed
+        mark = LogMark(position.index, position.stamp_us)
+        (folder / f"{_build_project_file_prefix(project.id)}{mark}{HISTORY_FILE_SUFFIX}").write_bytes(content)
 
     def needs_new_part(self) -> bool:
         """Return whether the newest part of the history has grown so large that further log entries should go into
@@ -326,22 +371,29 @@ def describe_damaged_files(names: Iterable[str]) -> str:
     )
 
 
-def read_part_initial_state(part: HistoryPart, wanted: frozenset[str]) -> tuple[StateFileHeader, list[Row]]:
-    """Read the state with which a part of the history begins.
-
-    Return the state's header, and the rows of the projects named in ``wanted``.
+def read_part_initial_state(part: HistoryPart, project: str) -> SavedState:
+    """Read what concerns ``project`` from the state with which a part of the history begins.
 
     Raises:
         CorruptDataError: the file is damaged.
     """
-    with _open_frames_file(part.path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX)) as frames:
-        opening = _decode_frame(next(frames), StateFileHeader)
+    return read_state_file(part.path / (STATE_FILE_STEM + HISTORY_FILE_SUFFIX), project)
+
+
+def read_state_file(path: Path, project: str) -> SavedState:
+    """Read what concerns ``project`` from a file with a state.
+
+    Raises:
+        CorruptDataError: the file is damaged.
+    """
+    with _open_frames_file(path) as frames:
+        header = _decode_frame(next(frames), StateFileHeader)
         rows = list[Row]()
         for name in frames:
             encoded_rows = next(frames)
-            if _decode_frame(name, str) in wanted:
+            if _decode_frame(name, str) in (project, CLUSTER):
                 rows += _decode_frame(encoded_rows, list[Row])
-    return opening, rows
+    return SavedState(header, rows)
 
 
 def read_part_entries(part: HistoryPart) -> Iterator[HistoryEntry]:
@@ -384,7 +436,10 @@ def read_frames(read: Callable[[int], bytes]) -> Iterator[bytes]:
 @contextmanager
 def _open_gzip_for_atomic_write(path: Path) -> Iterator[gzip.GzipFile]:
     """Open a new compressed file, which gets its name once all of it is on disk. After an error nothing is left."""
-    with durable.replace_file_atomically(path) as draft, gzip.open(draft, "wb", compresslevel=6) as file:
+    with (
+        durable.replace_file_atomically(path) as draft,
+        gzip.open(draft, "wb", compresslevel=_COMPRESSION_LEVEL) as file,
+    ):
         file.write(encode_frame(HISTORY_FORMAT_VERSION))
         yield file
 
@@ -406,6 +461,11 @@ def _decode_frame(data: bytes, kind: Any) -> Any:
         return msgspec.msgpack.decode(data, type=kind)
     except DECODE_OR_DEPTH_ERRORS as error:
         raise CorruptDataError(f"a value does not decode: {error}") from None
+
+
+def _build_project_file_prefix(project: str) -> str:
+    """Return how the names of a project's files begin. A hash is a valid name on every file system."""
+    return compute_raw_sha256(project.encode()).hex() + "-"
 
 
 def _parse_log_mark(path: Path) -> LogMark | None:

@@ -1,13 +1,11 @@
 """Asks for a project's state at an earlier entry of the recorded history, and knows the right hash."""
 
-import io
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import msgspec
 
 from cluster.integrity import earlier_state
-from cluster.integrity.earlier_state import LedgerKey, PastStateQuery, PastStateResult, ReconstructedState
-from cluster.storage import history as files
+from cluster.integrity.earlier_state import LedgerKey, LedgerRow, PastStateQuery, PastStateResult, ReconstructedState
 from cluster.storage.history import HistoryEntry
 from swoosh import idempotency, state
 from swoosh.idempotency import LedgerEntry
@@ -23,19 +21,26 @@ def after(entry: int) -> dict[str, str]:
 Ledger = Callable[[str, str], LedgerEntry | None]
 
 
+class Node:
+    """A node that has this ledger, and these entries in its log. It notes what it was asked for."""
+
+    def __init__(self, log: list[HistoryEntry], ledger: Ledger = lambda *_: None) -> None:
+        self.log = log
+        self.ledger = ledger
+        self.sent: list[int] = []
+
+    def read_entries(self, index: int) -> list[HistoryEntry]:
+        entries = [entry for entry in self.log if index <= entry[0] < index + 5]
+        self.sent += [entry[0] for entry in entries]
+        return entries if entries and entries[0][0] == index else []
+
+    def read_ledger(self, keys: list[LedgerKey]) -> list[LedgerRow]:
+        return [(*key, idempotency.encode(row)) for key in keys if (row := self.ledger(*key))]
+
+
 def ask(question: PastStateQuery, newer: list[HistoryEntry], ledger: Ledger) -> PastStateResult:
     """Put a question as a node does that has this ledger, and these entries that are not kept yet."""
-    answers = io.BytesIO()
-
-    def told() -> Iterator[bytes]:
-        if newer:
-            yield msgspec.msgpack.encode(newer)
-        yield msgspec.msgpack.encode([])
-        keys = msgspec.msgpack.decode(answers.getvalue()[files.FRAME_LENGTH_BYTES :], type=list[LedgerKey])
-        found = [(*key, ledger(*key)) for key in keys]
-        yield msgspec.msgpack.encode([(name, key, idempotency.encode(row)) for name, key, row in found if row])
-
-    return earlier_state.reconstruct_past_state(question, told(), answers, history().chart)
+    return earlier_state.reconstruct_past_state(question, Node(newer, ledger), history().chart)
 
 
 LATER = 1 << 60

@@ -1,6 +1,5 @@
 """An earlier state is the one that every node had, whatever is kept and wherever it begins."""
 
-import io
 import sys
 from itertools import pairwise
 from pathlib import Path
@@ -10,7 +9,7 @@ import msgspec
 import pytest
 
 from chaos.workload.solo import Solo
-from cluster.integrity import earlier_state
+from cluster.integrity import earlier_state, keep_history
 from cluster.integrity.earlier_state import PastStateQuery, ReconstructedState, StateNotKept
 from cluster.integrity.keep_history import update_history
 from cluster.node.look_back import PastStateReader
@@ -25,7 +24,7 @@ from swoosh.outcome import Accepted
 from swoosh.proposal import CLUSTER
 from tests.helpers.node.store_history import create, history, recorded
 from tests.helpers.standins.full_disk import full_disk
-from tests.integrity.earlier_states import LATER, Ledger, after, ask, hash_in
+from tests.integrity.earlier_states import LATER, Ledger, Node, after, ask, hash_in
 
 LAST = len(history().entries)
 PROJECTS = ("apollo", "gemini", CLUSTER)
@@ -143,11 +142,28 @@ def test_a_node_of_an_earlier_release_begins_with_its_last_snapshot(tmp_path: Pa
     assert ask(at(tmp_path / "history", "apollo", 19), [], ledger) == StateNotKept("it is older than what is kept")
 
 
-def test_a_node_can_tell_all_it_has_before_it_is_refused(tmp_path: Path) -> None:
-    told = iter([msgspec.msgpack.encode(history().entries[:3]), msgspec.msgpack.encode([])])
-    answer = earlier_state.reconstruct_past_state(at(tmp_path, "apollo", 2), told, io.BytesIO(), history().chart)
-    assert answer == StateNotKept("it is older than what is kept")
-    assert next(told, None) is None
+def test_entries_that_move_from_the_log_into_the_history_meanwhile_are_found(where: Path, ledger: Ledger) -> None:
+    class Compacting(Node):
+        def read_entries(self, index):
+            if index == 11:
+                kept_upto(where, 30)
+                self.log = self.log[30:]
+            return super().read_entries(index)
+
+    node = Compacting(history().entries, ledger)
+    assert (
+        hash_in(earlier_state.reconstruct_past_state(at(where, "apollo", 40), node, history().chart))
+        == after(40)["apollo"]
+    )
+
+
+def test_many_entries_go_into_several_files(where: Path, ledger: Ledger, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(keep_history, "FILE_ENTRY_BYTES", 4_000)
+    kept_upto(where, 30)
+    [part] = History(where).list_parts()
+    positions = [LogMark(each.position.index, each.position.stamp_us) for each in history().applied]
+    assert len(part.logs) > 2 and set(part.logs) <= set(positions)
+    assert list(files.read_part_entries(part)) == history().entries[:30]
 
 
 async def test_a_process_that_cannot_be_started_is_the_reason(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

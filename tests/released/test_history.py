@@ -1,10 +1,8 @@
 """The history that a release kept still shows the states that it led to."""
 
-import io
 import tarfile
 from pathlib import Path
 
-import msgspec
 import pytest
 
 from cluster.config import packaged_chart
@@ -13,6 +11,7 @@ from cluster.integrity.earlier_state import PastStateQuery, ReconstructedState
 from cluster.storage.history import LogMark
 from swoosh import state
 from tests.helpers.common.archives import unpack
+from tests.integrity.earlier_states import Node
 
 SAMPLE = Path(__file__).with_name("history-1.tar.xz")
 CLUSTER_ID = "swoosh-a262caed6fa69d7a55eced3fe2c77792"
@@ -27,7 +26,6 @@ def test_a_kept_history_leads_to_the_same_states(tmp_path: Path, entry: int) -> 
     with tarfile.open(SAMPLE) as archive:
         unpack(archive, tmp_path)
     question = PastStateQuery(str(tmp_path / "history"), CLUSTER_ID, "apollo", LogMark(entry, 1 << 60))
-    nothing = msgspec.msgpack.encode([])
-    found = earlier_state.reconstruct_past_state(question, iter([nothing, nothing]), io.BytesIO(), packaged_chart())
+    found = earlier_state.reconstruct_past_state(question, Node([]), packaged_chart())
     assert isinstance(found, ReconstructedState), found
     assert state.decode_head_row(found.rows[0][1] or b"").state_hash == HASHES[entry]
