@@ -1,5 +1,6 @@
 // The history view of a project: its steps, one step's Decision Record (`step`), or what has changed between two steps
-// (`compare` and `step`). The address says everything that is shown.
+// (`compare` and `step`). The address says everything that is shown. With `changes`, it leads on to the comparison for
+// its period.
 
 import { Failed } from "./api.js";
 import { breakable, element, render } from "./dom.js";
@@ -8,7 +9,7 @@ import { forgetNames, isKnownSigner, learnNames, nameOf, withNames } from "./nam
 import { local, read } from "./node.js";
 import { showComparison, showRecord } from "./record.js";
 import { goTo, historyHref } from "./routes.js";
-import { findSteps, parseFilter } from "./step-search.js";
+import { findPeriod, findSteps, parseFilter } from "./step-search.js";
 import { button, field, notice } from "./ui.js";
 
 const TEXT_FIELDS = { transition: ["Transition", "TASK_*"], signer: ["Signer", "Name or key"], task: ["Task", "Its id"] };
@@ -41,13 +42,21 @@ async function show(place, project, query, signal) {
       learnNames(),
     ]);
     const source = { project, first, last, signal };
-    if (!query.step) await showSteps(source, query, draw);
+    if (query.changes) await goToComparison(source, query);
+    else if (!query.step) await showSteps(source, query, draw);
     else await (query.compare ? showComparison : showRecord)(source, query, draw);
   } catch (failure) {
     if (!(failure instanceof Failed)) throw failure;
     const again = failure.isOutage && button("Try again", { kind: "small", onclick: () => goTo(location.hash) });
     draw(element("div", { key: "failure", role: "alert" }, notice("bad", failure.message, " ", again)));
   }
+}
+
+/** The new address replaces the present one, so that Back does not lead on again. */
+async function goToComparison(source, query) {
+  const [low, high] = await findPeriod(source, parseFilter(query));
+  const steps = low <= high && { compare: String(low - 1), step: high };
+  if (!source.signal.aborted) location.replace(historyHref(source.project, { ...query, changes: null, ...steps }));
 }
 
 async function showSteps(source, query, draw) {
@@ -119,7 +128,7 @@ function pager({ records, low, high, older, newer }, query, href) {
 function filterForm(project, query) {
   const submit = (event) => {
     event.preventDefault();
-    const given = Object.fromEntries(new FormData(event.currentTarget));
+    const given = Object.fromEntries(new FormData(event.currentTarget, event.submitter));
     for (const name of Object.keys(TIME_FIELDS)) given[name] &&= new Date(given[name]).getTime();
     goTo(historyHref(project, given));
   };
@@ -132,5 +141,9 @@ function filterForm(project, query) {
   });
   const key = JSON.stringify(Object.keys({ ...TEXT_FIELDS, ...TIME_FIELDS }).map((name) => query[name]));
   const attributes = { key, keep: true, "aria-label": "Filter the steps", onsubmit: submit };
-  return element("form", attributes, texts, times, button("Filter", { type: "submit", kind: "primary" }));
+  const buttons = [
+    button("Filter", { type: "submit", kind: "primary" }),
+    button("Show what changed", { type: "submit", name: "changes", value: "1" }),
+  ];
+  return element("form", attributes, texts, times, buttons);
 }

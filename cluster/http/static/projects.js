@@ -6,7 +6,7 @@ import { element, find, render, say } from "./dom.js";
 import { count, plural, time, words } from "./format.js";
 import { local, read } from "./node.js";
 import { isAgentsPause, isImpaired, standing, statusLine } from "./project-status.js";
-import { clusterHref, projectHref } from "./routes.js";
+import { clusterHref, historyHref, projectHref } from "./routes.js";
 
 const ROWS = 50;
 const ROWS_MAX = 200;
@@ -162,7 +162,7 @@ function projectItem(row) {
   const { text, isHeld } = standing(row.phases);
   const cycle = row.phases.Lifecycle === "EXECUTION" && !isHeld && text;
   const line = [cycle, statusLine(row)].filter(Boolean).join(". ");
-  const last = row.seq ? [time(Date.parse(row.hlc_last.split("#")[0]))] : [];
+  const last = row.seq ? [historyLink(row)] : [];
   return element(
     "li",
     {},
@@ -170,6 +170,11 @@ function projectItem(row) {
     element("span", { class: isHeld || isImpaired(row) || row.waiting_for.some(isAgentsPause) ? "bad" : null }, line || "Waits for nothing"),
     ...last,
   );
+}
+
+function historyLink({ project, hlc_last: last }) {
+  const attributes = { id: `history-${project}`, href: historyHref(project), "aria-label": `History of ${project}` };
+  return element("div", { class: "row" }, time(Date.parse(last.split("#")[0])), element("a", attributes, "History"));
 }
 
 /** The statechart says why a project is held. */

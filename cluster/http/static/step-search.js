@@ -89,18 +89,23 @@ async function firstStepAt(source, microseconds) {
   return low;
 }
 
-/** Yields one page of matching steps while it fills, the newest first. The page begins at `query.from`, or else ends
- * before `query.before` or with the newest step. `low` and `high` are the steps of the filter's period. `older` and `newer`
- * are the values of `before` and `from` for the pages beside this one, or null. */
-export async function* findSteps(source, filter, query) {
+/** The numbers of the first and the last step in the filter's period. The first is the greater if there is none. */
+export async function findPeriod(source, filter) {
   const [low, end] = await Promise.all([
     filter.sinceUs === null ? source.first : firstStepAt(source, filter.sinceUs),
     filter.afterUs === null ? source.last + 1 : firstStepAt(source, filter.afterUs),
   ]);
-  const high = end - 1;
+  return [low, end - 1];
+}
+
+/** Yields one page of matching steps while it fills, the newest first. The page begins at `query.from`, or else ends
+ * before `query.before` or with the newest step. `low` and `high` are the steps of the filter's period. `older` and `newer`
+ * are the values of `before` and `from` for the pages beside this one, or null. */
+export async function* findSteps(source, filter, query) {
+  const [low, high] = await findPeriod(source, filter);
   const isForward = Boolean(query.from);
   const start = Math.max(low, parseNumber(query, "from") ?? low);
-  const stop = Math.min(high, (parseNumber(query, "before") ?? end) - 1);
+  const stop = Math.min(high, (parseNumber(query, "before") ?? high + 1) - 1);
   const isFiltered = Boolean(filter.transitions.length || filter.signers.length || filter.task);
   let size = isFiltered ? SCANNED : PAGE;
   let found = [];

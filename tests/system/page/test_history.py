@@ -74,7 +74,23 @@ async def test_records_comparisons_and_earlier_states_of_a_real_node(found, page
     await assert_accessible(page)
     await page.go_back()
     await expect(page.locator("#record-title")).to_have_text("Step 4: CONTROL_PAUSED")
+    await a_period_is_compared_within_five_clicks(page, cluster.endpoints[0])
     await page.close()
+
+
+async def a_period_is_compared_within_five_clicks(page, url):
+    """Each of the three fields needs one click."""
+    await page.goto(url)
+    await page.get_by_label("Search projects by id").fill("atl")
+    await page.get_by_role("link", name="History of atlas").click()
+    await page.get_by_label("Since").fill("2000-01-01T12:00")
+    await page.get_by_label("Until").fill("2100-01-01T13:00")
+    await page.get_by_role("button", name="Show what changed").click()
+    await expect(page.locator("#step-changes")).to_contain_text("What has changed after step 0, up to step 9")
+    await page.go_back()
+    await page.get_by_label("Until").fill("2000-01-01T13:00")
+    await page.get_by_role("button", name="Show what changed").click()
+    await expect(page.locator(".history")).to_contain_text("No step matches.")
 
 
 async def test_steps_are_paged_and_filtered_and_a_quarantine_names_its_finding(page, context, watch):

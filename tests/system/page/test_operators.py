@@ -93,7 +93,7 @@ async def search(page):
 
 async def a_refusal_is_explained(page):
     await shows(page, "#refused", "p07, by operator. PAUSED: the project is on hold: an operator paused it")
-    await page.get_by_role("link", name="p07").click()
+    await page.get_by_role("link", name="p07", exact=True).click()
     await expect(page).to_have_url(re.compile("#/p07/statechart$"))
     await shows(page, "#steps", "INGESTION_SOURCES_RESOLVED")
     await shows(page, "#steps", "the project is on hold: an operator paused it")
@@ -325,7 +325,7 @@ async def test_projects_that_need_a_person_are_counted_and_listed(page, context)
     node.begins("zeta")
     node.does("zeta", "CONTROL_PAUSED", {"reason": MARKUP})
     node.does("atlas", "AGENTS_PAUSED", {})
-    listed = page.locator("#projects li a")
+    listed = page.locator("#projects strong a")
     async with serving(node, context) as url:
         await page.set_viewport_size({"width": 320, "height": 700})
         await page.goto(f"{url}#/cluster?hours=1")
@@ -452,7 +452,7 @@ async def test_thousands_of_projects_scroll(page, context):
         assert await page.evaluate(rows) <= 50, "a page that nobody scrolls reads little"
         while await page.evaluate(rows) < PROJECTS + 1:
             await page.evaluate(f"({scroll})(document.querySelector('#projects ol'))")
-        await expect(page.locator("#projects li:last-child a")).to_have_text(f"p{PROJECTS - 1:04}")
+        await expect(page.locator("#projects li:last-child strong a")).to_have_text(f"p{PROJECTS - 1:04}")
 
 
 @pytest.mark.extended
