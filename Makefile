@@ -116,8 +116,8 @@ test-extended: $(STAMP) ## Run the tests that are too expensive for CI, one at a
 .PHONY: test-ecosystems
 test-ecosystems: $(STAMP) go ## Merge work in projects of uv, Poetry, pip, tox, npm, pnpm, Cargo, Go and CMake, with the real tools (FAILED=1)
 	@$(BIN)/uv venv --quiet --allow-existing --python $(BIN)/python $(TOOLS)/python
-	@$(BIN)/uv pip install --quiet --compile-bytecode --python $(TOOLS)/python poetry==2.5.4 tox==4.71.1
-	@$(NPM_INSTALL) $(TOOLS)/pnpm pnpm@12.31.0
+	@$(BIN)/uv pip install --quiet --compile-bytecode --python $(TOOLS)/python poetry==2.5.4 tox==4.73.0
+	@$(NPM_INSTALL) $(TOOLS)/pnpm pnpm@12.32.0
 	@$(PYTEST) -m system tests/ecosystems
 
 AGENTS ?= claude codex gemini opencode
@@ -334,7 +334,7 @@ $(STAMP): $(BIN)/uv pyproject.toml uv.lock
 
 .PHONY: test-tools
 test-tools: gitea go helm load-balancers ## Install the programs that the slow suite drives: Gitea, Go, Helm, Traefik, Caddy, HAProxy 3, and from npm a coding agent, an inspector of MCP servers, axe-core, Mocha, and tools for the API description
-	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.182.0 @modelcontextprotocol/inspector@2.19.0 axe-core@4.14.2
+	@$(NPM_INSTALL) $(TOOLS) @openai/codex@0.183.0 @modelcontextprotocol/inspector@2.21.0 axe-core@4.14.2
 	@$(NPM_INSTALL) $(TOOLS)/mocha mocha@12.0.3
 	@$(NPM_INSTALL) $(TOOLS)/openapi openapi-typescript@7.13.0 typescript@5.9.3 @types/node@26.6.13 @redocly/cli@2.101.1
 

@@ -86,7 +86,7 @@ class CodexAdapter(CodingAgent):
 
     name = "codex"
     title = "Codex"
-    package = "@openai/codex@0.182.0"
+    package = "@openai/codex@0.183.0"
     login = "Run `codex login`, or set CODEX_API_KEY to a valid key."
     login_probe = LoginProbe(variables=("CODEX_API_KEY",), arguments=("login", "status"), answer=r"(?m)^Logged in")
     reserved = ("--cd", "-C", "--worktree", "--cloud")
