@@ -16,7 +16,8 @@ from chaos.live import LiveCluster, swoosh
 from chaos.live.disk import wipe_store
 from cluster.cli.common.errors import UNKNOWN_OUTCOME_EXIT_CODE
 from cluster.http.parameters import OPENAPI_FILE
-from swoosh.client import Accepted, Board, Client, Refused, Rejected
+from cluster.node.project_states import STEPS_BETWEEN_STATES
+from swoosh.client import Accepted, Board, Client, Draft, Refused, Rejected
 from swoosh.client.answers import FactAccepted
 from tests.helpers.common.planted import PLANTED, files_with_it, is_in
 from tests.helpers.node.cleanup import FAILPOINTS
@@ -76,6 +77,26 @@ async def plant(cluster: LiveCluster) -> dict[str, list[str]]:
         "id": [PROJECT, f"{PROJECT}.{TASK}", *decisions],
         "key": [accepted[0].idem_key],
     }
+
+
+async def keep_the_other_project_busy(cluster: LiveCluster) -> None:
+    """Each node then saves that project's state, and with it the fact that has the text."""
+    drafts = [Draft(name, {"reason": "r"}, OTHER) for name in ("CONTROL_PAUSED", "CONTROL_RESUMED")]
+    async with cluster.open_client("operator") as operator:
+        await operator.ready(OTHER)
+        assert isinstance((await operator.batch(drafts * (STEPS_BETWEEN_STATES // 2)))[-1], Accepted)
+    await cluster.wait_for(
+        "a saved state on each node",
+        lambda: all(any(map(is_saved_state, history_with_it(cluster, node))) for node in cluster.nodes),
+    )
+
+
+def history_with_it(cluster: LiveCluster, node: str) -> list[str]:
+    return files_with_it(cluster.get_node_directory(node) / "history")
+
+
+def is_saved_state(name: str) -> bool:
+    return "/projects/" in name
 
 
 def close(cluster: LiveCluster) -> None:
@@ -140,13 +161,14 @@ async def erased_everywhere(cluster: LiveCluster) -> None:
 async def test_a_planted_text_is_in_no_file_and_no_answer_after_an_erasure(found: Found) -> None:
     cluster = await started(found)
     values = await plant(cluster)
+    await keep_the_other_project_busy(cluster)
     in_use = cluster.run_cluster_command("erase", PROJECT, "--yes")
     assert in_use.returncode == 1
     assert f"swoosh close-project {PROJECT}" in in_use.stderr
     close(cluster)
 
     def with_history() -> list[str]:
-        return [node for node in cluster.nodes if files_with_it(cluster.get_node_directory(node) / "history")]
+        return [node for node in cluster.nodes if not all(map(is_saved_state, history_with_it(cluster, node)))]
 
     await cluster.wait_for("two nodes to have a checked snapshot", lambda: len(with_history()) >= 2, 120)
     leader = await cluster.wait_until_ready()
