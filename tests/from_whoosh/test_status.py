@@ -5,8 +5,10 @@ import math
 from functools import partial
 from pathlib import Path
 
-import msgspec
+import msgspecfrom unittest.mock import AsyncMock
+
 import pytest
+from swoosh.client import ClientError
 from click.testing import CliRunner, Result
 
 from cluster.cli import main
@@ -165,6 +167,10 @@ async def test_a_switch_ends_when_every_node_has_it_or_names_those_that_may_not(
     monkeypatch.setattr(rollout, "SWITCH_SECONDS_MAX", 0)
     done = await run(ask, "rollout", *words, "--key", str(key))
     assert done.exit_code == 0 and "not confirmed by n3." in done.stderr
+
+    monkeypatch.setattr(rollout, "wait_until_members_have_applied", AsyncMock(side_effect=ClientError("no node")))
+    done = await run(ask, "rollout", *words, "--key", str(key))
+    assert done.exit_code == 0 and "whether all nodes have it is unknown: no node" in done.stderr
 
 
 async def test_the_report_comes_as_a_table_as_json_and_as_a_page(serve: Serve, tmp_path: Path) -> None:

@@ -172,7 +172,6 @@ def switch(connection: CommandConnection, part: str, route: str, key: Key) -> No
 
     The command ends when the switch is in force on every node, or names the nodes that have not confirmed it.
     """
-    outcome = None
     for each in WHOOSH_PARTS if part == "all" else (part,):
         if part == "all" and not connection.is_json_output:
             print_message(f"Switching {each} to {route}.")
@@ -208,14 +207,16 @@ def bypass(connection: CommandConnection, minutes: int, end: bool, key: Key) -> 
     run_async_command(_wait_for_all_nodes(connection, key, outcome))
 
 
-async def _wait_for_all_nodes(connection: CommandConnection, key: Key, outcome: Outcome | None) -> None:
+async def _wait_for_all_nodes(connection: CommandConnection, key: Key, outcome: Outcome) -> None:
     """Wait until every node routes by an accepted change. Say so if that is not known after a few seconds."""
     assert isinstance(outcome, Accepted)
     try:
         async with connection.create_client(key) as client:
             behind = await wait_until_members_have_applied(client.get, outcome.index, SystemClock(), SWITCH_SECONDS_MAX)
     except ClientError as error:
-        behind = [f"the nodes ({error})"]
+        print_message(f"The change is accepted, but whether all nodes have it is unknown: {error}")
+        print_message("`swoosh status` shows whether a node lags behind.")
+        return
     if behind:
         print_message(
             f"The change is accepted, but not confirmed by {', '.join(behind)}. A node that is cut off routes as "
