@@ -315,8 +315,8 @@ BENCH_MODULE_idle       := tests.benchmarks.idle
 BENCH_MODULE_waiting    := tests.benchmarks.waiting
 
 .PHONY: bench
-bench: $(STAMP) ## Measure throughput, latency and CPU time beside etcd and Restate, or what NAME= says: agents, audit, blocking, browser, commands, core, floods, growth, idle, large, memory, pages, restore, retention, scheduling, slow-parts, steady, take, waiting or workspaces (OPTIONS=--help)
-	@$(BIN)/python -m $(or $(BENCH_MODULE_$(NAME)),chaos $(or $(NAME),bench)) $(OPTIONS)
+bench: $(STAMP) ## Measure throughput, latency and CPU time beside etcd and Restate, or what NAME= says: agents, audit, blocking, browser, commands, core, floods, growth, idle, large, memory, pages, restore, retention, scheduling, slow-parts, steady, take, waiting or workspaces (ONLY=, OPTIONS=--help)
+	@$(BIN)/python -m $(or $(BENCH_MODULE_$(NAME)),chaos $(or $(NAME),bench)) $(call given,ONLY,--only) $(OPTIONS)
 
 ##@ Tools and housekeeping
 

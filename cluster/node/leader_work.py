@@ -59,7 +59,7 @@ class LeaderBackgroundWork:
             leadership,
             boots_default=self._boots_default,
             rejoining_stores=self._rejoining_stores,
-            postpones_sweep=lambda: self.postpones_sweep(),
+            postpones_sweep=self.postpones_sweep,
         )
         leadership.on_applied.append(automatic.on_applied)
         jobs = [automatic.run(), *(self._run_provider(provider, leadership) for provider in providers)]

@@ -4,11 +4,10 @@ import asyncio
 import math
 from functools import partial
 from pathlib import Path
+from unittest.mock import AsyncMock
 
-import msgspecfrom unittest.mock import AsyncMock
-
+import msgspec
 import pytest
-from swoosh.client import ClientError
 from click.testing import CliRunner, Result
 
 from cluster.cli import main
@@ -17,7 +16,7 @@ from cluster.from_whoosh.commands import rollout
 from cluster.http.members import MemberReport, MemberReportCollector
 from cluster.network.outbound import UnreachableError
 from cluster.providers.whoosh_settings import WhooshSettings
-from swoosh.client import Key
+from swoosh.client import ClientError, Key
 from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 from tests.http.conftest import Caller, Serve
 
