@@ -2,10 +2,12 @@
 
 import asyncio
 import sys
+from unittest.mock import AsyncMock
 
 import pytest
 
 from cluster.node import task_index
+from cluster.storage.project_summaries import TaskSelector
 from tests.helpers.core.eviction import evict_all
 from tests.http.whoosh_callers import FLEET, bearer, working
 from tests.http.whoosh_tasks import node, step
@@ -95,3 +97,9 @@ async def test_the_status_is_the_same_if_a_large_board_is_counted_ahead(node, as
     assert await read_statuses() == expected
     evict_all(node.machine)
     assert await read_statuses() == expected
+
+
+async def test_a_board_is_counted_ahead_for_the_view_of_its_project(ask, monkeypatch):
+    monkeypatch.setattr(TaskSelector, "count_ahead", counting := AsyncMock())
+    assert (await ask.get("/api/v1/projects/atlas", **bearer(FLEET))).status == 200
+    counting.assert_awaited()

@@ -3,6 +3,7 @@
 import asyncio
 import json
 from base64 import b64encode
+from unittest.mock import call, patch
 
 import pytest
 
@@ -534,3 +535,16 @@ async def test_an_event_that_concerns_nobody_may_have_any_length(site: WebhookPr
     assert (await site.hears(forge, long.opened())).status == 200, "no task, so nothing has to be kept"
     long.text *= 10
     assert (await site.hears(forge, long.opened())).status == 413
+
+
+async def test_the_search_for_a_briefs_project_lets_other_requests_go_first(site, monkeypatch):
+    async def count_pauses(number):
+        brief = Issue("gitea", "mona", "chorus-entrypoint", title=f"Design Brief: {number}")
+        brief.at = brief.first_at = f"team/map-{number}"
+        with patch.object(site.node.clock, "sleep", wraps=site.node.clock.sleep) as sleep:
+            assert (await site.hears("gitea", brief.labelled("mona", "urgent"))).status == 201
+        return sleep.call_args_list.count(call(0))
+
+    usual = await count_pauses(1)
+    monkeypatch.setattr("cluster.http.whoosh.briefs.NAMES_BETWEEN_PAUSES", 1)
+    assert await count_pauses(2) >= usual + 3

@@ -23,6 +23,7 @@ from swoosh.errors import Malformed
 from swoosh.hlc import HLC
 from swoosh.state import Project, ProjectRegions, as_project
 
+NAMES_BETWEEN_PAUSES = 256
 _CLOCK_SKEW_MS = 60_000
 
 
@@ -103,15 +104,19 @@ async def _find_project_without_id(request: web.Request, call: WhooshRequest, ev
     action = lenient.get_first_text_field(call.document, "action")
     if action == "opened" or event.identity is None:
         return None
-    machine = request.app[NODE_APP_KEY].machine
+    node = request.app[NODE_APP_KEY]
     index = await reading.refresh_project_index(request)
     renamed = lenient.get_object_field(lenient.get_object_field(call.document, "changes"), "title")
     title = lenient.get_first_text_field(renamed, "from") or lenient.get_first_text_field(event.issue, "title")
     text = lenient.get_first_text_field(event.issue, "body", max_chars=limits.BRIEF_CHARS_MAX)
     host = normalize_repository_address(event.identity.address).partition("/")[0]
-    for name in index.ids:
+    for number, name in enumerate(list(index.ids), 1):
+        if number % NAMES_BETWEEN_PAUSES == 0:
+            await node.clock.sleep(0)
         entry = index.get_entry(name)
-        if entry.identity or not is_made_for_issue(name, entry, event) or not (project := machine.read_outline(name)):
+        if entry.identity or not is_made_for_issue(name, entry, event):
+            continue
+        if not (project := await reading.read_outline_after_pause(node, name)):
             continue
         meta = as_project(project.regions).meta
         first_title, _, first_text = meta.brief.partition("\n\n")
@@ -128,11 +133,11 @@ async def _find_project_without_id(request: web.Request, call: WhooshRequest, ev
 
 async def _find_imported_project(request: web.Request, event: IssueEvent, brief: str) -> str | None:
     """Return the id of the project for which WHOOSH has formed a council from this issue, or None if there is none."""
-    machine = request.app[NODE_APP_KEY].machine
+    node = request.app[NODE_APP_KEY]
     index = await reading.refresh_project_index(request)
     addresses = issues.list_repository_urls({"repository": event.repository})
     for name in index.find_by_repository(addresses, event.identity):
-        if project := machine.read_outline(name):
+        if project := await reading.read_outline_after_pause(node, name):
             meta = as_project(project.regions).meta
             if was_council_formed_by_whoosh(meta) and is_same_brief(meta.brief, brief):
                 return name

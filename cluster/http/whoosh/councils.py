@@ -553,7 +553,8 @@ def _read_submissions(node: Node, project_id: str, regions: ProjectRegions) -> I
 
 def _list_completed_task_references(regions: ProjectRegions) -> Iterable[dict[str, Any]]:
     finished = sorted((each.cycle, name, each.task) for name, each in regions.results.entries.entries())
-    running = ((regions.cycle, name, task) for name, task in regions.execution.tasks.items() if task.state == "DONE")
+    planned = regions.execution.tasks.entries()
+    running = sorted((regions.cycle, name, task) for name, task in planned if task.state == "DONE")
     for cycle, name, task in (*finished, *running):
         agent = reading.format_agent_name(task.owner)
         yield {"kind": "task", "task": name, "cycle": cycle, "reference": task.evidence, "agent_id": agent}

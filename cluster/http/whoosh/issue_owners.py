@@ -12,7 +12,7 @@ from cluster.common import derived_ids
 from cluster.http.request import NODE_APP_KEY
 from cluster.http.whoosh import ingest, issues, reading
 from cluster.node.indexes import ProjectIndex, ProjectIndexEntry
-from swoosh.machine import Machine
+from cluster.node.node import Node
 from swoosh.state import as_project
 
 
@@ -52,8 +52,7 @@ class IssueProjects(NamedTuple):
 
 
 async def find_issue_projects(request: web.Request, event: IssueEvent) -> IssueProjects:
-    """Look up the issue's repository once, so that all answers come from the same state."""
-    machine = request.app[NODE_APP_KEY].machine
+    """Look up the issue's repository once, so that all answers are about the same projects."""
     index = await reading.refresh_project_index(request)
     addresses = issues.list_repository_urls({"repository": event.repository})
     known = index.find_by_repository(addresses, event.identity)
@@ -62,20 +61,19 @@ async def find_issue_projects(request: web.Request, event: IssueEvent) -> IssueP
     with_tasks = [name for name in known if not index.get_entry(name).is_made_for_brief]
     return IssueProjects(
         addresses,
-        owner=_find_owner(machine, index, known or reported, event, addresses),
+        owner=await _find_owner(request.app[NODE_APP_KEY], index, known or reported, event, addresses),
         for_tasks=ingest.choose_repository_project(index, with_tasks, addresses),
         moved_here=reported[0] if reported else None,
     )
 
 
-def _find_owner(
-    machine: Machine, index: ProjectIndex, names: Iterable[str], event: IssueEvent, where: tuple[str, ...]
+async def _find_owner(
+    node: Node, index: ProjectIndex, names: Iterable[str], event: IssueEvent, where: tuple[str, ...]
 ) -> IssueOwner | None:
     next_owner = None
     for name in names:
         entry = index.get_entry(name)
-        outline = machine.read_outline(name)
-        if entry.is_closed or outline is None or not event.number:
+        if entry.is_closed or not event.number or not (outline := await reading.read_outline_after_pause(node, name)):
             continue
         regions = as_project(outline.regions)
         tasks = regions.tasks.entries

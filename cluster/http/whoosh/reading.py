@@ -9,7 +9,7 @@ from aiohttp import web
 from cluster.common import derived_ids
 from cluster.http import responses
 from cluster.http.authorisation import requires
-from cluster.http.project_status import build_project_status_fields
+from cluster.http.project_status import STATUS_READER, build_project_status_fields
 from cluster.http.request import (
     NODE_APP_KEY,
     Handler,
@@ -25,7 +25,7 @@ from cluster.security.permissions import Permission
 from swoosh.errors import Malformed
 from swoosh.hlc import format_timestamp
 from swoosh.outcome import Code
-from swoosh.state import Project, ProjectRegions
+from swoosh.state import Project, ProjectOutline, ProjectRegions
 
 READER_ROLES = ("developer", "service", "agent")
 PAGE = 50
@@ -65,6 +65,7 @@ async def serve_project_view(
         return responses.build_refusal_response(Code.NOT_FOUND, f"there is no {what} {named[:80]}")
     get_request_context(request).project = project.id
     assert isinstance(project.regions, ProjectRegions)
+    await request.app[STATUS_READER].count_ahead(project)
     shown = view(node, project.id, project.regions) | build_project_status(node, project.id, project.regions)
     shown["state_hash"] = project.state_hash
     if long_list is None:
@@ -101,6 +102,13 @@ async def refresh_project_index(request: web.Request) -> ProjectIndex:
     """Bring the index of all created projects up to date, and return it."""
     await request.app[PROJECT_INDEX].reindex_changed_projects()
     return request.app[PROJECT_INDEX]
+
+
+async def read_outline_after_pause(node: Node, project_id: str) -> ProjectOutline | None:
+    """Read one of many outlines. If it comes from the store, let other requests go first."""
+    if node.machine.needs_loading(project_id):
+        await node.clock.sleep(0)
+    return node.machine.read_outline(project_id)
 
 
 def paginate_rows[Row](request: web.Request, rows: Sequence[Row]) -> tuple[Sequence[Row], dict[str, int]]:
