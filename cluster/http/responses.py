@@ -371,7 +371,7 @@ def build_unknown_project_response(project: str, genesis_hash: str) -> web.Respo
 
     The response gives ``genesis_hash``, the hash of an empty project, as the state hash.
     """
-    reason = f"no project {project!r} exists; `swoosh projects` lists the projects"
+    reason = f"no project {project!r} exists; `swoosh projects` lists the projects, and PROJECT_CREATED makes one"
     refused = Refused(Code.UNKNOWN_PROJECT, (reason,), project=project, head=genesis_hash)
     return _build_json_response(HTTPStatus.NOT_FOUND, {**_build_refusal_body(refused), "genesis_hash": genesis_hash})
 

@@ -29,6 +29,7 @@ from swoosh.client.retry import Policy
 from swoosh.client.signing import Key
 from swoosh.client.sync import SyncClient
 from swoosh.client.tasks import Board, Ending, Report
+from swoosh.state import Usage
 from swoosh.subjects import mark_rules, mark_task
 
 __all__ = [
@@ -52,6 +53,7 @@ __all__ = [
     "SyncClient",
     "Unavailable",
     "Unknown",
+    "Usage",
     "Windows",
     "mark_rules",
     "mark_task",

@@ -253,7 +253,7 @@ def convert_hint_options_to_task_fields(
     multiple=True,
     metavar="TASK",
     shell_complete=complete_task_id,
-    help="The id or title of a task that must be merged before this one begins. May be repeated; '' for none.",
+    help="The id or title of a task that must be finished before this one begins. May be repeated; '' for none.",
 )
 @add_task_hint_options
 @seen_option

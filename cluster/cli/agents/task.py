@@ -149,7 +149,7 @@ def _find_transcript_path(home: RepositoryHome | None, file_name: str) -> Path |
     multiple=True,
     metavar="TASK",
     shell_complete=complete_task_id,
-    help="The id or title of a task that must be merged before this one begins. May be repeated.",
+    help="The id or title of a task that must be finished before this one begins. May be repeated.",
 )
 @click.option("--id", "name", help="The task's id, a short name. Default: made from the title.")
 @click.option(
