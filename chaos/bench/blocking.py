@@ -10,7 +10,7 @@ import multiprocessing
 import os
 import signal
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import asynccontextmanager, closing, suppress
 from copy import deepcopy
@@ -36,7 +36,7 @@ from cluster.chaos.result import RunVerdict
 from cluster.cli.operations.serve import serve
 from cluster.node.background import BackgroundTasks
 from cluster.runtime.children import build_swoosh_command
-from swoosh.client import Client, Draft
+from swoosh.client import Client
 
 BLOCK_SECONDS_MAX = 0.1
 GROWTH_MAX = 15
@@ -238,7 +238,7 @@ class _TimedCaller:
     async def time_call(self, call: Call) -> Cost:
         self.meter.turns.longest_block = 0.0
         before = self._read_cpu_seconds()
-        await (self._propose(call.drafts) if call.drafts else self._send(call))
+        await (self._propose(call) if call.drafts else self._send(call))
         await asyncio.sleep(2 * TICK_SECONDS)
         return Cost(max(self._read_cpu_seconds() - before, 0.0), self.meter.turns.longest_block)
 
@@ -246,13 +246,15 @@ class _TimedCaller:
         jobs = sum(cost.cpu for name, cost in list(self.meter.jobs.items()) if name != _LATE_WORK)
         return time.process_time() - time.thread_time() - jobs
 
-    async def _propose(self, drafts: Sequence[Draft]) -> None:
+    async def _propose(self, call: Call) -> None:
+        drafts = call.drafts
         first = drafts[0]
         if len(drafts) > 1:
             outcomes = await self.client.batch(drafts)
         else:
             outcomes = [await self.client.propose(first.transition, inputs=first.inputs, project=first.project)]
-        large_cluster.require_accepted(outcomes)
+        if not call.may_be_refused:
+            large_cluster.require_accepted(outcomes)
 
     async def _send(self, call: Call) -> None:
         method = "POST" if call.body else "GET"

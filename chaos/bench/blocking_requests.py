@@ -10,6 +10,7 @@ from chaos.bench.large_cluster import BOARD, WEBHOOK_SECRET, Sizes, format_repos
 from cluster.chaos.migration.callers import INGEST_PATH, build_issue_body
 from swoosh import limits
 from swoosh.client import Draft
+from swoosh.hashing import HASH_PREFIX
 
 WHOOSH_READS = (
     "/api/v1/tasks",
@@ -125,6 +126,10 @@ def _list_proposals(sizes: Sizes, serial: int) -> Iterator[Call]:
         steps = product(projects, ("CONTROL_PAUSED", "CONTROL_RESUMED"))
         drafts = [Draft(transition, {"reason": "a test"}, project) for project, transition in steps]
         yield Call(f"POST /transitions, a full batch for {name}", "/transitions", drafts=drafts)
+    heavy = [Draft("TASKS_ADDED", {"tasks": tasks}, f"project-{300 + number}") for number in range(25)]
+    yield Call("POST /transitions, many tasks in each proposal", "/transitions", drafts=heavy)
+    early = [Draft("INGESTION_INDEXED", {"content_hash": HASH_PREFIX + "0" * 64}, BOARD)] * (2 * pairs)
+    yield Call("POST /transitions, refused for the full board", "/transitions", drafts=early, may_be_refused=True)
 
 
 def list_rollout_calls(serial: int) -> Iterator[Call]:

@@ -3,11 +3,17 @@
 The responding node adds this from its own state and clock. No rule reads it.
 """
 
+from collections.abc import Mapping, Sequence
+
+from aiohttp import web
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from cluster.common.versions import explain_outdated_statechart
+from cluster.http.project_status import STATUS_READER
+from cluster.http.request import NODE_APP_KEY
 from cluster.node.node import Node
+from cluster.storage.project_summaries import TaskSelector
 from swoosh import retry_hints, windows
 from swoosh.catalog import find_inputs_type
 from swoosh.chart import Transition
@@ -26,8 +32,42 @@ _PREPARATION_GUARDS = ("regions_ready", "hashes_match", "pins_hold")
 _WINDOW_GUARDS = ("window_open", "new_window")
 
 
-def add_advice(node: Node, answer: Answer) -> Answer:
-    """Complete the outcome of a proposal or a fact whose signer has been admitted."""
+async def add_advice(app: web.Application, answers: Sequence[Answer]) -> list[Answer]:
+    """Complete the outcomes of proposals or facts whose signers have been admitted.
+
+    A project's status can take long to read, so it is read once for all of its refusals, and with pauses.
+    """
+    node = app[NODE_APP_KEY]
+    awaited: dict[str, str] = {}
+    completed: list[Answer] = []
+    for answer in answers:
+        if isinstance(answer, Refused):
+            if completed:
+                await node.clock.sleep(0)
+            if _is_waiting(answer) and answer.project not in awaited:
+                awaited[answer.project] = await _describe_wait(node, app[STATUS_READER], answer.project)
+        completed.append(_complete_answer(node, answer, awaited))
+    return completed
+
+
+def _is_waiting(refusal: Refused) -> bool:
+    return refusal.code in _PHASE_CODES or refusal.failing_guard in _PREPARATION_GUARDS
+
+
+async def _describe_wait(node: Node, reader: TaskSelector, project_id: str) -> str:
+    """Say what a project waits for, or return an empty string."""
+    project = await reader.read(project_id)
+    if project is None or not isinstance(project.regions, ProjectRegions):
+        return ""
+    now_ms = node.clock.wall_us() // 1000
+    waits = compute_project_status(node.chart, project.id, project.regions, node.machine.registry, now_ms).waiting_for
+    if not waits:
+        return ""
+    step = f" The next step is {waits[0].step}." if waits[0].step else ""
+    return f"The project waits for {waits[0].what}.{step} `swoosh explain --project {project.id}` says more."
+
+
+def _complete_answer(node: Node, answer: Answer, awaited: Mapping[str, str]) -> Answer:
     if isinstance(answer, FactAccepted) and (expected := _describe_expected_subject(node.machine, answer)):
         return replace(answer, warning=f"This fact is stored, but has no effect: its subject must be {expected}.")
     if not isinstance(answer, Refused) or answer.failing_guard == "authorised":
@@ -41,21 +81,16 @@ def add_advice(node: Node, answer: Answer) -> Answer:
         return replace(
             answer, advice=f"Send inputs of the shape {shape}. `swoosh transitions {transition.name}` explains them."
         )
-    is_waiting = answer.code in _PHASE_CODES or answer.failing_guard in _PREPARATION_GUARDS
+    if _is_waiting(answer) and awaited[answer.project]:
+        answer = replace(answer, advice=f"{ADVICE[answer.code].do} {awaited[answer.project]}")
     # A wrong phase counts too, since a project often enters a phase only when its window opens.
     needs_window = answer.code in (Code.GUARD_REJECTED, Code.WRONG_PHASE) and (
         transition.window or answer.failing_guard == "new_window"
     )
-    project = node.machine.read_outline(answer.project) if is_waiting or needs_window else None
-    if project is None or not isinstance(regions := project.regions, ProjectRegions):
+    project = node.machine.read_outline(answer.project) if needs_window else None
+    if project is None or not isinstance(project.regions, ProjectRegions):
         return answer
-    registry = node.machine.registry
-    now_ms = node.clock.wall_us() // 1000
-    if is_waiting and (waits := compute_project_status(node.chart, project.id, regions, registry, now_ms).waiting_for):
-        step = f" The next step is {waits[0].step}." if waits[0].step else ""
-        advice = f"The project waits for {waits[0].what}.{step} `swoosh explain --project {project.id}` says more."
-        answer = replace(answer, advice=f"{ADVICE[answer.code].do} {advice}")
-    return _add_window(answer, transition, regions, registry, now_ms) if needs_window else answer
+    return _add_window(answer, transition, project.regions, node.machine.registry, node.clock.wall_us() // 1000)
 
 
 def _add_window(

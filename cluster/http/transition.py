@@ -82,7 +82,8 @@ async def decide_proposal(
             _remember_trace(app, [item], headers)
         in_turn = "turn" in context.preferences and not dry_run
         [answer] = await node.submitter.submit([item], context.due, dry_run=dry_run, in_turn=in_turn)
-        answer = add_advice(node, answer)
+        if isinstance(answer, Refused):
+            [answer] = await add_advice(app, [answer])
     else:
         answer = _redact_and_complete_refusal(node, context, item)
     if not dry_run:
@@ -156,13 +157,13 @@ async def _submit_without_refusal_delay(
     if not dry_run:
         _remember_trace(request.app, items, request.headers)
     submitted = node.submitter.submit(items, get_request_deadline(request), dry_run=dry_run) if items else None
-    judged = iter(await submitted if submitted else ())
+    judged = iter(await add_advice(request.app, await submitted) if submitted else ())
     answers: list[Answer] = []
     for item in admitted:
         if isinstance(item, Refused | Unavailable):
             answers.append(_redact_and_complete_refusal(node, get_request_context(request), item))
         else:
-            answers.extend(add_advice(node, answer) for answer in islice(judged, count_proposals_and_facts(item)))
+            answers.extend(islice(judged, count_proposals_and_facts(item)))
     for answer in answers if not dry_run else ():
         if not are_facts:
             _record_outcome_telemetry(request.app, get_request_context(request), answer, received)

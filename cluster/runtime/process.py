@@ -22,7 +22,11 @@ _WORK_SLICE_SECONDS = 0.02
 _REST_TIMES = 4
 _REST_SECONDS_MAX = 1.0
 _FULL_THROTTLING_SECONDS = 20.0
-_GC_THRESHOLDS = (50_000, 20, 50)
+_GC_THRESHOLDS = (8_000, 1, 3_000)
+"""The young generations stay small, since a collection blocks the event loop for about a microsecond for each object.
+
+A node makes hardly any cyclic garbage, so a full collection can be very rare.
+"""
 _NICENESS_INCREMENT = 10
 """A background thread's niceness is raised by this much, which leaves it about a tenth of a busy core.
 
