@@ -28,6 +28,8 @@ class EntryDraft:
     unconfirmed: list[UnconfirmedOutcomes] = field(default_factory=list)
     current: QueuedItem | None = None
     """Is the item that was taken from the queue last."""
+    applied: Applied | None = None
+    """Is the entry's result, once it is known that there will be an entry."""
 
     def discard(self, refusal: Unavailable) -> None:
         """Tell all callers that this entry will never be appended."""

@@ -23,7 +23,7 @@ while callers that send little are served as usual.
 
 import heapq
 from collections import Counter, deque
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Sequence
 from functools import partial
 from itertools import chain, count
 from typing import Any, NamedTuple
@@ -48,7 +48,7 @@ from cluster.runtime.eager import EagerFuture
 from swoosh import entry as log_entry
 from swoosh import limits, log_time, state
 from swoosh.entry import Item, LogEntry, Note, ProposalItem, count_proposals_and_facts
-from swoosh.machine import Applied, Machine, StateOverlay
+from swoosh.machine import Applied, Machine, Position, StateOverlay
 from swoosh.outcome import (
     Accepted,
     Answer,
@@ -66,6 +66,8 @@ QUEUE_ITEMS_MAX = 8_192
 QUEUE_BYTES_MAX = 64 << 20
 EXPECTED_SECONDS_PER_ITEM = 0.004
 """An item is expected to take this many seconds while the proposal queue is short."""
+PAUSE_SECONDS = 0.001
+"""A timer ends the pause in a long evaluation, since Raft can tick several times in one turn of the event loop."""
 CLOCK_CHECK_VALID_SECONDS = 0.05
 """When items are queued, a successful check of the nodes' clocks is trusted for this many seconds.
 
@@ -85,7 +87,7 @@ class ProposalQueue:
 
     ``spawn`` runs a coroutine in the background, and the owner of ``spawn`` cancels that coroutine at shutdown.
     ``objection`` returns why this leader keeps an item out of the log regardless of the state machine's decision, or
-    None.
+    None. ``prepare_commit`` prepares the store's write for an entry, in steps.
     """
 
     def __init__(
@@ -96,6 +98,7 @@ class ProposalQueue:
         clock: Clock,
         spawn: Callable[[Coroutine[Any, Any, None]], object],
         objection: Callable[[Item], LeaderObjection | None] = lambda item: None,
+        prepare_commit: Callable[[Applied], Iterable[None]] = lambda applied: (),
     ) -> None:
         self._raft = raft
         self._machine = machine
@@ -103,6 +106,7 @@ class ProposalQueue:
         self._clock = clock
         self._spawn = spawn
         self._objection = objection
+        self._prepare_commit = prepare_commit
         self._queue: list[RankedItem] = []
         """A heap, by rank and then by arrival."""
         self._ranks = RoundRobinRanker()
@@ -117,6 +121,7 @@ class ProposalQueue:
         """The index and term of the newest entry that was made here, and the function that answers its callers."""
         self._notes: deque[tuple[Note, Callable[[bool], None]]] = deque()
         self._paused: _Evaluation | None = None
+        self._must_pause = False
 
     async def submit(self, items: Sequence[Item], deadline: float, *, dry_run: bool) -> list[Answer]:
         """Queue items and wait until ``deadline`` (monotonic seconds) for one outcome per proposal or fact."""
@@ -297,8 +302,10 @@ class ProposalQueue:
         """Build the next log entry from the queue, and return it with the callback for its commit.
 
         Return None if nothing that waits may enter the log, or if more items are about to arrive. Also return None at
-        each pause in the evaluation of a long batch. The next call goes on with it.
+        each pause in the evaluation of a long batch. A later call goes on with it.
         """
+        if self._must_pause:
+            return None
         place = Place(self._raft.last_index + 1, term, stamp_us)
         if self._paused and (self._paused.draft.place.index, self._paused.draft.place.term) != (place.index, term):
             self._discard_paused_entry(Code.NO_LEADER, "leadership was lost while the entry was built")
@@ -308,9 +315,14 @@ class ProposalQueue:
             return None
         if run_one_slice(evaluation.slices):
             self._paused = evaluation
-            self._raft.request_tick()
+            self._must_pause = True
+            self._clock.call_later(PAUSE_SECONDS, self._end_pause)
             return None
         return self._finish_entry(evaluation.draft)
+
+    def _end_pause(self) -> None:
+        self._must_pause = False
+        self._raft.request_tick()
 
     def _begin_entry(self, place: Place) -> _Evaluation | None:
         if self._pacer.should_wait(self._queue, self._queued_proposals, has_notes=bool(self._notes)):
@@ -323,11 +335,18 @@ class ProposalQueue:
         self._notes = deque()
         for note, _ in draft.notes:
             layer.evaluate_item(place, note)
-        return _Evaluation(draft, group_steps(self._evaluate_waiting_items(draft), self._clock))
+        return _Evaluation(draft, group_steps(self._evaluate_entry(draft), self._clock))
+
+    def _evaluate_entry(self, draft: EntryDraft) -> Sliced[None]:
+        yield from self._evaluate_waiting_items(draft)
+        if draft.included or draft.notes:
+            position = Position(draft.place.index, draft.place.term, draft.place.stamp_us)
+            draft.applied = yield from draft.layer.build_changes_in_steps(position, draft.outcomes)
+            yield from self._prepare_commit(draft.applied)
 
     def _finish_entry(self, draft: EntryDraft) -> tuple[bytes, Callable[[CommitResult, object], None]] | None:
         place = draft.place
-        if not draft.included and not draft.notes:
+        if draft.applied is None:
             if draft.unconfirmed:
                 self._spawn(self._confirm_leadership_and_answer(draft.unconfirmed, place))
             if self.has_pending_items():
@@ -335,7 +354,7 @@ class ProposalQueue:
             return None
         items = (*(note for note, _ in draft.notes), *(queued.item for queued in draft.included))
         data = log_entry.encode(LogEntry(draft.layer.chart_hash, self._raft.me, place.term, place.stamp_us, items))
-        self._machine.pending.add_pending_entry(place, data, draft.layer, draft.outcomes)
+        self._machine.pending.add_pending_entry(data, draft.layer, draft.applied)
         answer_callers = partial(answer_callers_of_entry, draft.included, draft.unconfirmed)
         self._appended = (place.index, place.term, answer_callers)
 

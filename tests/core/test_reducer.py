@@ -11,11 +11,12 @@ from hypothesis import strategies as st
 
 from chaos.workload.solo import TERM, Solo, the_chart
 from chaos.workload.steer import drive, license_fact, step
+from cluster.common.slices import run_without_pauses
 from swoosh import canonical, entry, facts, invariants, limits, state
 from swoosh.catalog import EFFECTS
 from swoosh.entry import LogEntry, ProposalItem
 from swoosh.errors import CorruptDataError, InvariantBroken
-from swoosh.machine import Applied
+from swoosh.machine import Applied, Position
 from swoosh.outcome import Accepted, Code, Refused
 from swoosh.reducer import Place
 
@@ -244,9 +245,8 @@ def test_a_leader_drops_pending_results_when_another_entry_is_committed() -> Non
     layer = pending.create_top_overlay()
     place = Place(index, TERM, stamp)
     judged = layer.evaluate_item(place, pause)
-    pending.add_pending_entry(
-        place, entry.encode(LogEntry(solo.chart.hash, "n1", TERM, stamp, (pause,))), layer, judged
-    )
+    expected = run_without_pauses(layer.build_changes_in_steps(Position(index, TERM, stamp), judged))
+    pending.add_pending_entry(entry.encode(LogEntry(solo.chart.hash, "n1", TERM, stamp, (pause,))), layer, expected)
     data = entry.encode(LogEntry(solo.chart.hash, "n2", TERM + 1, stamp + 1, (other, pause)))
     applied = solo.feed(index, TERM + 1, data)
     assert [type(outcome) for outcome in (*judged, *applied.outcomes)] == [Accepted, Accepted, Refused]

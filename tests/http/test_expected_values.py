@@ -1,7 +1,10 @@
 """A wrong shape, subject or window gets the expected one, and a refusal says what the project waits for."""
 
+from unittest.mock import Mock
+
 import pytest
 
+from cluster.http import advice
 from swoosh.client import Client, Key
 from tests.helpers.node.terminal import listening
 from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
@@ -30,6 +33,17 @@ async def test_a_wrong_shape_gets_the_expected_one(serve):
 async def test_a_wrong_phase_names_the_next_step(serve):
     body = await refusal(serve, licensed(), "INGESTION_INDEXED", content_hash=HASH)
     assert "The project waits for tasks, or a council. The next step is TASKS_ADDED." in body["help"]
+
+
+async def test_the_refusals_of_a_batch_share_one_reading_of_the_status(serve, monkeypatch):
+    compute = Mock(wraps=advice.compute_project_status)
+    monkeypatch.setattr(advice, "compute_project_status", compute)
+    node = licensed()
+    inputs = {"content_hash": HASH}
+    drafts = [node.draft("INGESTION_INDEXED", key, by="operator", project="atlas", inputs=inputs) for key in "abc"]
+    reply = await (await serve(node))("POST", "/transitions", [node.signed(each, "operator") for each in drafts])
+    assert ["The project waits for tasks" in each["help"] for each in reply.body["outcomes"]] == [True] * 3
+    assert compute.call_count == 1
 
 
 @pytest.mark.parametrize(("source", "window"), [("always_open", "cycle-1"), ("tidal", "tidal:0")])

@@ -51,7 +51,7 @@ def test_an_entry_that_was_evaluated_ahead_has_the_same_result():
     solo = Solo(the_chart())
     other = solo.fork()
     following = encode_next_entry(solo, build_batch(solo))
-    assert len(list(solo.machine.evaluate_ahead_in_steps(*following))) > len(PROJECTS)
+    assert len(list(solo.machine.evaluate_ahead_in_steps(*following))) >= len(PROJECTS)
     assert not solo.machine.has_project(PROJECTS[0])
     assert solo.feed(*following) == other.feed(*following)
     assert solo.machine.has_project(PROJECTS[0]) and solo.machine.cluster_hash == other.machine.cluster_hash

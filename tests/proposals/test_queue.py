@@ -22,7 +22,7 @@ from cluster.proposals.pacing import (
     SHORT_ENTRY_PROPOSALS_MAX,
 )
 from cluster.proposals.project_quota import ProjectQuota
-from cluster.proposals.queue import EXPECTED_SECONDS_PER_ITEM, QUEUE_ITEMS_MAX, ProposalQueue
+from cluster.proposals.queue import EXPECTED_SECONDS_PER_ITEM, PAUSE_SECONDS, QUEUE_ITEMS_MAX, ProposalQueue
 from cluster.proposals.ranks import extract_item_signer
 from cluster.proposals.wait_estimate import WAIT_SECONDS_MAX
 from cluster.raft.driver import CommitResult, NoQuorum, NotLeader
@@ -494,8 +494,9 @@ async def test_a_long_batch_is_evaluated_over_several_ticks_and_keeps_its_first_
     began_us = max(leader.clock.wall_us(), leader.solo.machine.position.stamp_us + 1)
     kicks = leader.raft.kicks
     assert await leader.gather() is None
-    assert leader.proposals.has_pending_items() and leader.raft.kicks > kicks
+    assert await leader.gather() is None, "a second tick in the same turn must not end the pause"
     leader.clock.advance(1)
+    assert leader.proposals.has_pending_items() and leader.raft.kicks > kicks
     late = await leader.ask(leader.created("late"))
     assert decode_entry(await leader.gather()).stamp_us == began_us
     await leader.commit()
@@ -513,6 +514,7 @@ async def test_a_batch_that_is_given_up_in_a_pause_is_never_appended(leader, sho
         leader.clock.advance(6)
     else:
         leader.raft.term += 1
+    leader.clock.advance(PAUSE_SECONDS)
     assert await leader.gather() is None
     assert [unavailable(answer)[1] for answer in await batch] == [False] * 3
     assert not leader.proposals.has_pending_items()

@@ -41,6 +41,26 @@ def test_a_machine_on_a_reopened_store_has_the_same_state(kv: KeyValue) -> None:
     assert reader.registry.facts.entries.root == writer.registry.facts.entries.root
 
 
+def test_a_commit_that_was_prepared_in_steps_stores_the_same(kv, monkeypatch):
+    monkeypatch.setattr(store, "ROWS_PER_STEP", 2)
+    told = history()
+    prepared = create(kv)
+    writer = told.machine(prepared)
+    steps = 0
+    for number, entry in enumerate(told.entries[:40]):
+        applied = writer.apply(*entry)
+        before = dump(kv)
+        discarded = applied._replace(rows=((("discarded",), b"row"),) * 3)
+        steps += len(list(prepared.prepare_commit_in_steps(applied if number % 4 else discarded)))
+        assert dump(kv) == before
+        prepared.commit_applied_entry(applied)
+    plain = create(MemoryKeyValue())
+    other = told.machine(plain)
+    for entry in told.entries[:40]:
+        plain.commit_applied_entry(other.apply(*entry))
+    assert steps > 40 and dump(kv) == dump(plain.kv)
+
+
 def test_records_are_read_by_project_and_sequence_number(kv: KeyValue) -> None:
     held = recorded(kv)
     told = history()
