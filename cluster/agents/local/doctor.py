@@ -181,6 +181,7 @@ async def _check_installed_agents(checkout: Path | None, mode: SandboxMode, cloc
         ]
     commands = ", ".join(map(_format_install_command, ADAPTERS_BY_NAME.values()))
     other = "To check an agent that speaks ACP, use `swoosh doctor --agent 'acp COMMAND'`"
+    other += ". A program of your own needs no check: start it with `swoosh agent -- COMMAND`"
     return [
         DoctorFinding(
             "agents",

@@ -14,6 +14,8 @@ from cluster.agents.adapters.registry import create_adapter
 from cluster.agents.checks.running import run_check
 from cluster.agents.interfaces import SandboxMode, SetupFailed
 from cluster.agents.workers.launcher import AgentProcessLauncher
+from cluster.agents.workspace.sandbox.advice import suggest_exception
+from cluster.agents.workspace.sandbox.exceptions import SandboxExceptions
 from cluster.agents.workspace.shared_databases import find_shared_databases
 from cluster.runtime.clock import SystemClock
 from swoosh.state import TaskRules
@@ -149,6 +151,20 @@ async def test_a_failure_names_the_one_setting_that_removes_it(user, look, comma
     user.sh(failed.text.partition("with: ")[2].splitlines()[0])
     others = "! test -e ~/.pypirc && ! printenv UV_PUBLISH_TOKEN"
     assert (await run_check(workspaces, "main", TaskRules(check=f"{command} && {others}"), 60)).passed
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
+        "  cause: HTTP status client error (401 Unauthorized) for url (https://pypi.example/f/greet-1.0.whl)",
+        "  ERROR: HTTP error 403 while getting https://pypi.example/f/greet-1.0.whl",
+        "Authorization error accessing https://pypi.example/f/greet-1.0.whl",
+    ],
+    ids=["uv", "pip", "poetry"],
+)
+def test_a_refused_download_names_the_setting_and_its_risk(output):
+    advice = suggest_exception(output, SandboxExceptions(), None, (), ())
+    assert "swoosh.privateDependencies true\nAgents can then also push and publish." in advice
 
 
 async def test_an_ordinary_failure_names_no_setting(user, look):

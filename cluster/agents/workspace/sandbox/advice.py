@@ -13,6 +13,7 @@ from cluster.agents.workspace.sandbox.exceptions import SandboxExceptions
 from cluster.agents.workspace.sandbox.mounts import MountAccess, MountTable, is_below_any, resolve_existing_paths
 from cluster.runtime.user import get_user_home_folder
 
+PRIVATE_DEPENDENCIES_GUIDE = "docs/reference/agent-details.md#private-dependencies"
 _DOCKER_PATTERN = re.compile(
     r"(?i)(?:docker|podman)\.sock|connect to (?:the )?(?:Docker|Podman)|valid Docker environment"
     r"|fetching server API version|working container runtime"
@@ -21,6 +22,7 @@ _LOGIN_PATTERN = re.compile(
     r"Permission denied \(publickey|Host key verification failed|could not read (?:Username|Password)"
     r"|Authentication failed for 'http|terminal prompts disabled|code E40[137]\b|ENEEDAUTH|FETCH_40[13]"
     r"|no token found for|valid authentication credentials|User for \S+:"
+    r"|HTTP status client error \(40[13]\b|HTTP error 40[13] while getting|Authorization error accessing"
     r"|(?:registry|/simple|reading https|transfer artifact).{0,300}\b40[13]\b"
 )
 _DATABASE_PATTERN = re.compile(r"(?i)connection refused|ECONNREFUSED|could not connect|OperationalError")
@@ -38,9 +40,7 @@ def suggest_exception(
     """
     if _DOCKER_PATTERN.search(output) and not allowed.allows_docker:
         return _format_advice("hides Docker, which can reach all your files", f"{settings.DOCKER_SETTING} true")
-    logins = _format_advice(
-        "hides your SSH keys and your logins for git and registries", f"{settings.PRIVATE_DEPENDENCIES_SETTING} true"
-    )
+    logins = _format_login_advice()
     if _LOGIN_PATTERN.search(output) and not allowed.allows_private_dependencies:
         return logins
     for name in sorted(withheld):
@@ -69,6 +69,12 @@ def _is_too_broad(path: Path) -> bool:
     """Return whether the path is the home folder, or one in it that all programs share."""
     home = get_user_home_folder().resolve()
     return any((home / name).is_relative_to(path) for name in (".config", ".cache", ".local/share"))
+
+
+def _format_login_advice() -> str:
+    hidden = "hides your SSH keys and your logins for git and registries"
+    advice = _format_advice(hidden, f"{settings.PRIVATE_DEPENDENCIES_SETTING} true")
+    return f"{advice}\nAgents can then also push and publish. To allow only reading, see {PRIVATE_DEPENDENCIES_GUIDE}."
 
 
 def _format_variable_advice(name: str) -> str:
