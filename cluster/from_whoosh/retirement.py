@@ -3,7 +3,8 @@
 Whatever cannot be checked is listed too, so an empty list never hides a failed check.
 """
 
-from collections.abc import AsyncIterator, Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from functools import partial
 from itertools import islice
 from typing import Any, Literal
 
@@ -193,11 +194,10 @@ async def find_data_risks(
         theirs = await inventory.read_lists(read, node.clock)
         for project in theirs.projects.values():
             repositories.update([project.repository], (each.repository for each in project.tasks))
-        imported = inventory.match_projects(theirs, ours).keys()
+        imported = (await node.compute(partial(inventory.match_projects, theirs, ours))).keys()
         theirs = await inventory.add_councils(read, theirs, theirs.projects.keys() - imported)
-        theirs = theirs.select_tasks_to_copy(node.config.whoosh.status_meanings)
-        risks.extend([each async for each in _find_missing_work(theirs, ours, node.clock)])
-        risks.extend(RetirementRisk("work", *each) for each in accounting.find_task_omissions(theirs))
+        theirs = await node.compute(partial(theirs.select_tasks_to_copy, node.config.whoosh.status_meanings))
+        risks.extend(await node.compute(lambda: list(_find_missing_work(theirs, ours))))
         # This comes last, because its two requests for each project may use up the time.
         omissions = accounting.find_council_omissions(read, await inventory.add_councils(read, theirs, imported))
         risks.extend([RetirementRisk("work", *each) async for each in omissions])
@@ -217,7 +217,7 @@ async def find_data_risks(
         except (WhooshReadError, TimeoutError) as error:
             problem = f"WHOOSH's {subject} are unknown: {str(error) or 'reading them takes too long'}"
             risks.append(RetirementRisk("unchecked", problem, f"check whoosh.legacy_token, or {advice}"))
-    return [*risks, *_find_repositories_without_webhook(repositories, traffic)]
+    return risks + await node.compute(lambda: list(_find_repositories_without_webhook(repositories, traffic)))
 
 
 async def _read_own_data(app: web.Application) -> tuple[MigrationSystemData, list[str]]:
@@ -251,24 +251,20 @@ async def _read_own_data(app: web.Application) -> tuple[MigrationSystemData, lis
     return await inventory.parse_lists({RowKind.PROJECTS: projects, RowKind.TASKS: rows}, node.clock), stalled
 
 
-async def _find_missing_work(
-    theirs: MigrationSystemData, ours: MigrationSystemData, clock: Clock
-) -> AsyncIterator[RetirementRisk]:
+def _find_missing_work(theirs: MigrationSystemData, ours: MigrationSystemData) -> Iterator[RetirementRisk]:
     for kind in (RowKind.PROJECTS, RowKind.TASKS):
         if kind not in theirs.listed:
             yield RetirementRisk("unchecked", f"WHOOSH has no route /api/v1/{kind}", f"look for its {kind} yourself")
-    missing = set()
-    for step in move.plan_migration_steps(theirs, ours, move.TaskDestination.BOARD):
-        await clock.sleep(0)
-        if step.project:
-            missing.add(step.label)
-    if missing:
+    steps = move.plan_migration_steps(theirs, ours, move.TaskDestination.BOARD)
+    if missing := {step.label for step in steps if step.project}:
         yield RetirementRisk(
             "work", f"WHOOSH has work that SWOOSH lacks: {format_names(missing)}", f"run {_IMPORT_COMMAND}"
         )
     for reason, names in accounting.group_names_by_reason(row for row in theirs.left if row.is_wanted).items():
         problem, _, advice = reason.rpartition("; ")
         yield RetirementRisk("work", f"The import leaves {format_names(names)}: {problem}", advice)
+    for omission in accounting.find_task_omissions(theirs):
+        yield RetirementRisk("work", *omission)
 
 
 def _find_repositories_without_webhook(addresses: set[str], traffic: Sequence[NodeTraffic]) -> Iterator[RetirementRisk]:

@@ -172,13 +172,15 @@ def switch(connection: CommandConnection, part: str, route: str, key: Key) -> No
 
     The command ends when the switch is in force on every node, or names the nodes that have not confirmed it.
     """
+    outcomes = []
     for each in WHOOSH_PARTS if part == "all" else (part,):
         if part == "all" and not connection.is_json_output:
             print_message(f"Switching {each} to {route}.")
         inputs = {"name": f"route.{each}", "value": route}
         outcome = run_async_command(propose_cluster_wide_transition(connection, key, "FLAG_SET", inputs))
         print_outcome_and_exit_on_failure(connection, outcome)
-    run_async_command(_wait_for_all_nodes(connection, key, outcome))
+        outcomes.append(outcome)
+    run_async_command(_wait_for_all_nodes(connection, key, outcomes[-1]))
 
 
 @rollout.command(epilog="Example: swoosh rollout bypass --minutes 30 --key admin.pem")
