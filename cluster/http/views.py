@@ -35,6 +35,7 @@ from cluster.security.callers import KeyCaller
 from cluster.security.permissions import Permission
 from swoosh import state
 from swoosh.hlc import HLC
+from swoosh.proposal import CLUSTER, DEFAULT_PROJECT
 
 routes = web.RouteTableDef()
 
@@ -44,13 +45,16 @@ routes = web.RouteTableDef()
 async def get_page_session(request: web.Request) -> web.Response:
     """Respond with the web page's session. When a node serves the page, the session offers the user no actions.
 
-    The session names the project that has a board, if the caller may read exactly one such project. It also names
-    the caller's key, and the projects to which that key is limited.
+    The session names the project that has a board, if the caller may read no other project but `default`. It also
+    names the caller's key, and the projects to which that key is limited.
     """
     context = get_request_context(request)
     found = await scan_projects_with_boards(request.app)
     visible = [name for name in found.project_ids if name in context.scope]
     only = visible[0] if found.is_scan_complete and len(visible) == 1 else None
+    others = set(request.app[NODE_APP_KEY].machine.project_ids()) - {only, DEFAULT_PROJECT, CLUSTER}
+    if any(name in context.scope for name in others):
+        only = None  # the page then starts with the cluster, where it counts the projects that need a person
     session = PageServerCapabilities(
         project=only,
         user=context.caller.identity.name if isinstance(context.caller, KeyCaller) else None,

@@ -147,7 +147,6 @@ async def test_the_session_names_the_only_project_with_a_board(node, ask, serve,
     node.has_caught_up = True
     assert (await restarted.get("/view/session")).body["project"] == "atlas"
     node.begins("apollo")
-    node.does("apollo", "TASKS_ADDED", dict(tasks=TASKS))
     assert (await ask.get("/view/session")).body["project"] is None
 
 

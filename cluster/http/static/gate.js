@@ -46,7 +46,7 @@ function readToken(refusal) {
     command(`swoosh open --endpoint ${endpoint} --key KEY.pem`),
     element("p", {}, "Or paste a token, which stays in this tab. To print your key's token, run:"),
     command(`swoosh identity token --endpoint ${endpoint} --key KEY.pem`),
-    element("form", { onsubmit: submit }, field("Token", input), button("Show", { type: "submit", kind: "primary" })),
+    element("form", { onsubmit: submit }, field("Token", input), button("Sign in", { type: "submit", kind: "primary" })),
     element("p", { class: "error", role: "alert" }, token() && `This token is not valid: ${reason}.`),
     element("p", {}, "If you have no key, ask an admin of the cluster for an invitation."),
   ];

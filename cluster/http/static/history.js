@@ -12,6 +12,7 @@ import { goTo, historyHref } from "./routes.js";
 import { findPeriod, findSteps, parseFilter } from "./step-search.js";
 import { button, field, notice } from "./ui.js";
 
+const LAST_TIME = "9999-12-31T23:59:59"; // otherwise the year takes six digits, and swallows the hour
 const TEXT_FIELDS = { transition: ["Transition", "TASK_*"], signer: ["Signer", "Name or key"], task: ["Task", "Its id"] };
 const TIME_FIELDS = { since: "Since", until: "Until" };
 
@@ -137,7 +138,7 @@ function filterForm(project, query) {
   );
   const times = Object.entries(TIME_FIELDS).map(([name, label]) => {
     const value = query[name] && timeText(Number(query[name])).split(" ", 2).join("T");
-    return field(label, element("input", { name, type: "datetime-local", step: 1, value }));
+    return field(label, element("input", { name, type: "datetime-local", step: 1, max: LAST_TIME, value }));
   });
   const key = JSON.stringify(Object.keys({ ...TEXT_FIELDS, ...TIME_FIELDS }).map((name) => query[name]));
   const attributes = { key, keep: true, "aria-label": "Filter the steps", onsubmit: submit };

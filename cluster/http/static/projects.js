@@ -65,7 +65,7 @@ function drawFilter() {
     find(`#projects [name=${name}]`).value = chosen;
   };
   const phase = ([name, number]) => [name, `${name.replace(/:(.*)/, (_, each) => `: ${words(each)}`)} (${count(number)})`];
-  choices("attention", { "": "In any state", [ANY]: "needing a person", ...ATTENTION });
+  choices("attention", { "": "In any state", [ANY]: "needing a person for any reason", ...ATTENTION });
   choices("phase", { "": "In any phase", ...Object.fromEntries(Object.entries(counts?.phases ?? {}).map(phase)) });
 }
 

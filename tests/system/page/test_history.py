@@ -91,6 +91,16 @@ async def a_period_is_compared_within_five_clicks(page, url):
     await page.get_by_label("Until").fill("2000-01-01T13:00")
     await page.get_by_role("button", name="Show what changed").click()
     await expect(page.locator(".history")).to_contain_text("No step matches.")
+    await an_incomplete_time_is_refused(page)
+
+
+async def an_incomplete_time_is_refused(page):
+    await page.get_by_label("Since").fill("")
+    await page.get_by_label("Since").press_sequentially("0110202712")
+    address = page.url
+    await page.get_by_role("button", name="Show what changed").click()
+    await expect(page.get_by_label("Since")).to_be_focused()
+    assert page.url == address
 
 
 async def test_steps_are_paged_and_filtered_and_a_quarantine_names_its_finding(page, context, watch):
