@@ -12,7 +12,7 @@ import signal
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
 from concurrent.futures import ProcessPoolExecutor
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import asynccontextmanager, closing
 from copy import deepcopy
 from dataclasses import dataclass, field
 from functools import partial
@@ -179,7 +179,7 @@ async def _call_when_ready(cluster: LiveCluster, work: _Work, meter: LoopMeter, 
     headers = {"Content-Type": "application/json"}
     async with aiohttp.ClientSession(url, headers=headers) as http, cluster.open_client("operator") as client:
         began = time.monotonic()
-        while not await _is_ready(http):
+        while not await large_cluster.is_ready(http):
             if time.monotonic() - began > _READY_SECONDS_MAX:
                 raise RuntimeError("the node does not get ready; if another build has filled it, delete the clusters")
             await asyncio.sleep(_READY_POLL_SECONDS)
@@ -218,13 +218,6 @@ async def _call_in_rollout(seconds: float, caller: _TimedCaller, measured: Measu
 def _choose_serial() -> int:
     """Return a number that no earlier run on the same cluster has used."""
     return round(time.time()) % 10**8 * 10
-
-
-async def _is_ready(http: aiohttp.ClientSession) -> bool:
-    with suppress(aiohttp.ClientConnectionError):
-        async with http.get("/health/ready") as response:
-            return response.ok
-    return False
 
 
 @dataclass

@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator, Iterable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from itertools import batched
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -68,6 +68,14 @@ def create_cluster(directory: Path, nodes: int) -> LiveCluster:
     cluster.write_encrypted_file_to_nodes("gitea.age", WEBHOOK_SECRET)
     cluster.append_config_section(CONFIGURATION)
     return cluster
+
+
+async def is_ready(http: aiohttp.ClientSession) -> bool:
+    """Return whether a load balancer would send requests to the node."""
+    with suppress(aiohttp.ClientConnectionError):
+        async with http.get("/health/ready") as response:
+            return response.ok
+    return False
 
 
 def format_repository(project: str) -> str:

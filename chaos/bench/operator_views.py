@@ -7,10 +7,12 @@ the median of a view in the large cluster is more than a second above that in th
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
+from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
+import aiohttp
 from playwright.async_api import Browser
 
 from chaos.bench import large_cluster
@@ -120,7 +122,8 @@ async def _serve(directory: Path, size: Size) -> AsyncIterator[Site]:
 
 async def _start(cluster: LiveCluster) -> None:
     cluster.start(environment=large_cluster.ENVIRONMENT)
-    await cluster.wait_until_ready()
+    async with aiohttp.ClientSession(cluster.endpoints[0]) as http:
+        await cluster.wait_for("the readiness probe", partial(large_cluster.is_ready, http))
 
 
 async def _fill(cluster: LiveCluster, client: Client, size: Size) -> None:

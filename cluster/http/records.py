@@ -115,7 +115,10 @@ async def _serve_record_page(request: web.Request, read: Callable[[str, int, int
 
 
 def _contains_any(texts: Iterable[bytes], data: bytes) -> bool:
-    return any(map(data.__contains__, texts))
+    for text in texts:  # noqa: SIM110  (a search calls this for each record, and `any` takes twice as long)
+        if text in data:
+            return True
+    return False
 
 
 @routes.get("/decisions/{id}")

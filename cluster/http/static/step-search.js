@@ -9,6 +9,7 @@ const PAGE = 50;
 const RECORDS_MAX = 1_000; // in one response
 const SCANNED = 500; // steps that a filter searches first. While it finds too few, it takes more at once.
 const SCANNED_MAX = 32_000;
+const READ_IN_TURN = 8_000; // more steps are read in parallel, so that the node does not wait for the next request
 const SEARCHED_TEXTS_MAX = 8;
 const BAD_REQUEST = 400;
 const NOT_FOUND = 404;
@@ -70,6 +71,13 @@ export async function readSteps({ project, signal }, from, to, search = null) {
   return records;
 }
 
+async function readStepsTogether(source, from, to, search) {
+  const parts = [];
+  for (let first = from; first <= to; first += READ_IN_TURN)
+    parts.push(readSteps(source, first, Math.min(to, first + READ_IN_TURN - 1), search));
+  return (await Promise.all(parts)).flat();
+}
+
 /** The record of one step. Throws `Failed` if there is none. */
 export async function readStep(source, seq) {
   const { first, last } = source;
@@ -114,11 +122,11 @@ export async function* findSteps(source, filter, query) {
   while (found.length < PAGE && start + searched <= stop) {
     const length = Math.min(size, stop - start - searched + 1);
     const from = isForward ? start + searched : stop - searched - length + 1;
-    const records = await readSteps(source, from, from + length - 1, filter.search);
+    const records = await readStepsTogether(source, from, from + length - 1, filter.search);
     const matching = records.filter((record) => matches(record, filter));
     found = [...found, ...(isForward ? matching : matching.reverse())].slice(0, PAGE);
     searched += length;
-    if (records.length < SCANNED) size = Math.min(2 * size, SCANNED_MAX);
+    if (records.length < SCANNED) size = Math.min(4 * size, SCANNED_MAX);
     if (isFiltered) yield { records: newestFirst(), searched, isDone: false };
   }
   const edge = found[PAGE - 1]?.seq;
