@@ -1,7 +1,7 @@
 """Finds out which route or job blocks a node's event loop.
 
-A thread pings the loop a few times a second. Only while a ping goes unanswered does it look at the loop's stack, so
-requests and jobs pay nothing for being named.
+While the node is busy, a thread pings the loop a few times a second. Only while a ping goes unanswered does it look at
+the loop's stack, so requests and jobs pay nothing for being named.
 """
 
 import asyncio
@@ -17,9 +17,11 @@ from typing import NamedTuple
 import structlog
 from aiohttp import web
 
-from cluster.runtime.clock import Clock, read_thread_cpu_seconds
+from cluster.runtime.clock import Clock, read_cpu_seconds, read_thread_cpu_seconds
 
 PING_SECONDS = 0.25
+BUSY_CPU_SECONDS_MIN = 0.01
+"""No ping is sent if the process has used less since the last one was due. It would wake an idle node twice more."""
 SAMPLE_SECONDS = 0.05
 LOGGED_SECONDS_MIN = 0.2
 _LOOP_MODULES = ("asyncio.runners", "asyncio.events", "asyncio.base_events")
@@ -39,6 +41,8 @@ class Block(NamedTuple):
 @dataclass(slots=True)
 class _Ping:
     sent_at: float
+    process_cpu_seconds: float
+    """Is the processor time of the process when the previous ping was due."""
     answered: threading.Event = field(default_factory=threading.Event)
     samples: list[tuple[str, str]] = field(default_factory=list)
     """Each names the route or job that ran, and its innermost function."""
@@ -72,8 +76,13 @@ class LoopWatch:
         return self._last_block
 
     def _keep_pinging(self, loop: asyncio.AbstractEventLoop, loop_thread: int, closing: threading.Event) -> None:
+        used = read_cpu_seconds()
         while not closing.wait(PING_SECONDS):
-            ping = self._ping = _Ping(self._clock.monotonic())
+            used_before = used
+            used = read_cpu_seconds()
+            if used - used_before < BUSY_CPU_SECONDS_MIN:
+                continue
+            ping = self._ping = _Ping(self._clock.monotonic(), used_before)
             loop.call_soon_threadsafe(self._answer_ping)
             while not (ping.answered.wait(SAMPLE_SECONDS) or closing.is_set()):
                 if sample := name_running_work(sys._current_frames().get(loop_thread)):
@@ -88,7 +97,7 @@ class LoopWatch:
         previous_cpu_seconds = self._cpu_seconds
         self._cpu_seconds = read_thread_cpu_seconds()
         ping.answered.set()
-        cpu_seconds = self._cpu_seconds - previous_cpu_seconds
+        cpu_seconds = min(self._cpu_seconds - previous_cpu_seconds, read_cpu_seconds() - ping.process_cpu_seconds)
         # A process that is stopped, or waits for its disk, also stands in some function, but uses no processor time.
         is_own_work = cpu_seconds >= min(seconds / 2, PING_SECONDS + LOGGED_SECONDS_MIN)
         if seconds >= LOGGED_SECONDS_MIN and is_own_work and ping.samples:

@@ -17,7 +17,7 @@ from swoosh import state
 from swoosh.machine import Applied, Machine
 from swoosh.proposal import CLUSTER
 
-STEPS_BETWEEN_STATES = 256
+STEPS_BETWEEN_STATES = 512
 ROWS_PER_STEP_MAX = 4
 """A large state is saved so rarely that at most this many rows and facts are written for each step."""
 WAITING_STATES_MAX = 512

@@ -2,6 +2,7 @@
 
 import signal
 import sys
+from unittest.mock import Mock
 
 import pytest
 from aiohttp.test_utils import make_mocked_request
@@ -23,6 +24,8 @@ JOB = "the job cluster.common.slices.run_without_pauses"
 async def test_a_block_is_named_only_if_the_loop_has_worked(monkeypatch, cpu_seconds, cause):
     used = [0]
     monkeypatch.setattr(loop_watch, "read_thread_cpu_seconds", lambda: used[0])
+    monkeypatch.setattr(loop_watch, "read_cpu_seconds", lambda: used[0])
+    monkeypatch.setattr(loop_watch, "BUSY_CPU_SECONDS_MIN", 0)
     monkeypatch.setattr(loop_watch, "PING_SECONDS", 0.001)
     monkeypatch.setattr(loop_watch, "SAMPLE_SECONDS", 0.001)
     monkeypatch.setattr(signal, "signal", lambda *_: None)
@@ -41,6 +44,16 @@ async def test_a_block_is_named_only_if_the_loop_has_worked(monkeypatch, cpu_sec
     with watch.watch(), capture_logs() as lines:
         assert run_without_pauses(work()) == cause
     assert [(each["event"], each["by"]) for each in lines] == ([("blocked", JOB)] if cpu_seconds else [])
+
+
+@pytest.mark.parametrize(("used", "pings"), [([0, 0.002, 0.004], 0), ([0, 0.002, 0.2], 1)])
+def test_an_idle_loop_is_not_woken(monkeypatch, used, pings):
+    monkeypatch.setattr(loop_watch, "read_cpu_seconds", Mock(side_effect=used))
+    monkeypatch.setattr(loop_watch, "SAMPLE_SECONDS", 0)
+    loop = Mock()
+    closing = Mock(**{"wait.side_effect": [False, False, True]})
+    loop_watch.LoopWatch(ManualClock())._keep_pinging(loop, 0, closing)
+    assert loop.call_soon_threadsafe.call_count == pings
 
 
 async def test_a_route_is_named_by_its_pattern():

@@ -163,7 +163,7 @@ async def test_a_failure_names_the_one_setting_that_removes_it(user, look, comma
     ids=["uv", "pip", "poetry"],
 )
 def test_a_refused_download_names_the_setting_and_its_risk(output):
-    advice = suggest_exception(output, SandboxExceptions(), None, (), ())
+    advice = suggest_exception(output, SandboxExceptions((), (), (), False, False), None, (), ())
     assert "swoosh.privateDependencies true\nAgents can then also push and publish." in advice
 
 
