@@ -6,17 +6,17 @@ Every listed row ends up either in the data or among the rows that are left out,
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
-from itertools import batched
+from functools import partial
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from cluster.common import derived_ids
 from cluster.from_whoosh import legacy
 from cluster.from_whoosh.legacy import DocumentReader, WhooshListedTask, WhooshReadError
-from cluster.from_whoosh.lists import ROWS_PER_PAGE, read_list_if_served
+from cluster.from_whoosh.lists import read_list_if_served
 from cluster.http.whoosh.briefs import is_same_brief
 from cluster.network.repositories import RepositoryLookup, normalize_repository_address
-from cluster.runtime.clock import Clock, SystemClock
+from cluster.runtime.threads import Computer, compute_at_once
 from cluster.runtime.together import run_for_each
 from swoosh.errors import Malformed
 from swoosh.state import ProjectRegions
@@ -125,7 +125,7 @@ async def read_data_for_migration(
     Set ``of_cluster`` if the system is a cluster. Issues that earlier releases stored there only as ingested sources
     are then returned as tasks.
     """
-    data = await read_lists(read, SystemClock())
+    data = await read_lists(read)
     names = data.projects if like is None else match_projects(like, data).values()
     at_once = CLUSTER_REQUESTS_AT_ONCE if of_cluster else at_once
     data = await add_councils(read, data, names, at_once)
@@ -143,14 +143,14 @@ async def read_data_for_migration(
     return data._replace(projects=projects, listed=listed)
 
 
-async def read_lists(read: DocumentReader, clock: Clock) -> MigrationSystemData:
+async def read_lists(read: DocumentReader, compute: Computer = compute_at_once) -> MigrationSystemData:
     """Read a system's projects, tasks and agents, without the projects' councils."""
     lists = {kind: rows for kind in RowKind if (rows := await read_list_if_served(read, kind)) is not None}
-    return await parse_lists(lists, clock)
+    return await compute(partial(parse_lists, lists))
 
 
-async def parse_lists(lists: Mapping[RowKind, Sequence[dict[str, Any]]], clock: Clock) -> MigrationSystemData:
-    """Build a system's data from the rows of its lists. Work in slices, so that a node keeps serving its callers."""
+def parse_lists(lists: Mapping[RowKind, Sequence[dict[str, Any]]]) -> MigrationSystemData:
+    """Build a system's data from the rows of its lists. This takes long, so a node must run it beside its loop."""
     rows: dict[RowKind, dict[str, dict[str, Any]]] = {kind: {} for kind in RowKind}
     left = []
     for kind, listed in lists.items():
@@ -162,19 +162,14 @@ async def parse_lists(lists: Mapping[RowKind, Sequence[dict[str, Any]]], clock: 
                 left.append(LeftRow(kind, f"row {number}", "it has no id of its own; add it to the cluster yourself"))
     place_task = legacy.build_task_placer(list(rows[RowKind.PROJECTS].values()))
     tasks: dict[str, list[WhooshListedTask]] = {}
-    for piece in batched(rows[RowKind.TASKS].values(), ROWS_PER_PAGE, strict=False):
-        await clock.sleep(0)
-        for row in piece:
-            name = place_task(row)
-            tasks.setdefault(name, []).append(legacy.parse_task_row(row, name))
+    for row in rows[RowKind.TASKS].values():
+        name = place_task(row)
+        tasks.setdefault(name, []).append(legacy.parse_task_row(row, name))
     reason = "it names neither a listed project nor a repository; add it with POST /api/v1/tasks/ingest"
     left += [LeftRow(RowKind.TASKS, task.id, reason) for task in tasks.pop("", ())]
     for name in sorted(tasks.keys() - rows[RowKind.PROJECTS].keys()):
         rows[RowKind.PROJECTS][name] = legacy.build_repository_project_row(tasks[name][0].repository)
-    projects: dict[str, MigrationProjectData] = {}
-    for named_rows in batched(rows[RowKind.PROJECTS].items(), ROWS_PER_PAGE, strict=False):
-        await clock.sleep(0)
-        projects |= {name: _parse_project(row, tasks.get(name, ())) for name, row in named_rows}
+    projects = {name: _parse_project(row, tasks.get(name, ())) for name, row in rows[RowKind.PROJECTS].items()}
     return MigrationSystemData(projects, rows[RowKind.AGENTS], {kind: len(each) for kind, each in lists.items()}, left)
 
 

@@ -11,6 +11,7 @@ import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import batched
 from typing import Any
 from urllib.parse import quote, unquote
@@ -142,28 +143,37 @@ class TaskIdTranslator:
     async def _match_tasks_of_project(self, found: tasks.LocatedTask, rows: Sequence[Mapping[str, Any]]) -> None:
         """Look up WHOOSH's ids for all tasks in the project of the task ``found``, also by their names and titles."""
         projects = await read_all_pages(self._read, "projects")
-        place_task = legacy.build_task_placer(projects)
-        ids = {
-            legacy.get_unmodified_id_field(each, *legacy.PROJECT_ID_FIELDS)
-            for each in projects
-            if found.project in _derive_candidate_ids(each)
-        }
-        known = set(self._theirs.values())
-        candidates = []
-        for piece in batched(rows, ROWS_PER_PAGE, strict=False):
-            await self._node.clock.sleep(0)
-            for row in piece:
-                if legacy.get_unmodified_id_field(row, *legacy.TASK_ID_FIELDS) in known:
-                    continue
-                project = place_task(row)
-                if project in ids or _has_only_repository(row, found.regions.meta.repository):
-                    candidates.append(legacy.parse_task_row(row, project))
-        new = [
-            WhooshListedTask(task_id, name, task.title, task.source)
-            for name, task in found.regions.tasks.entries.entries()
-            if not task.removed and (task_id := f"{found.project}.{name}") not in self._theirs
-        ]
-        self._theirs |= {task_id: task.id for task_id, task in match_tasks_across_systems(new, candidates).items()}
+        matches = await self._node.compute(partial(_match_unknown_tasks, found, projects, rows, dict(self._theirs)))
+        self._theirs |= matches
+
+
+def _match_unknown_tasks(
+    found: tasks.LocatedTask,
+    projects: Sequence[Mapping[str, Any]],
+    rows: Sequence[Mapping[str, Any]],
+    theirs: Mapping[str, str],
+) -> dict[str, str]:
+    """Return WHOOSH's ids for those tasks in the project of the task ``found`` that are not yet in ``theirs``."""
+    place_task = legacy.build_task_placer(projects)
+    ids = {
+        legacy.get_unmodified_id_field(each, *legacy.PROJECT_ID_FIELDS)
+        for each in projects
+        if found.project in _derive_candidate_ids(each)
+    }
+    known = set(theirs.values())
+    candidates = []
+    for row in rows:
+        if legacy.get_unmodified_id_field(row, *legacy.TASK_ID_FIELDS) in known:
+            continue
+        project = place_task(row)
+        if project in ids or _has_only_repository(row, found.regions.meta.repository):
+            candidates.append(legacy.parse_task_row(row, project))
+    new = [
+        WhooshListedTask(task_id, name, task.title, task.source)
+        for name, task in found.regions.tasks.entries.entries()
+        if not task.removed and (task_id := f"{found.project}.{name}") not in theirs
+    ]
+    return {task_id: task.id for task_id, task in match_tasks_across_systems(new, candidates).items()}
 
 
 def _has_only_repository(task: Mapping[str, Any], repository: str) -> bool:

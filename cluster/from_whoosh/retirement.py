@@ -191,7 +191,7 @@ async def find_data_risks(
         if stalled:
             advice = "make sure that the helper runs, and that its git can read their repositories"
             risks.append(RetirementRisk("helper", f"Nothing was ingested for {format_names(stalled)}", advice))
-        theirs = await inventory.read_lists(read, node.clock)
+        theirs = await inventory.read_lists(read, node.compute)
         for project in theirs.projects.values():
             repositories.update([project.repository], (each.repository for each in project.tasks))
         imported = (await node.compute(partial(inventory.match_projects, theirs, ours))).keys()
@@ -248,7 +248,8 @@ async def _read_own_data(app: web.Application) -> tuple[MigrationSystemData, lis
     while page := (await app[tasks.TASK_STATUS_INDEX].read_page(TaskFilter(), len(rows), reading.PAGE_MAX)).tasks:
         rows += [tasks.build_task_view(*each) for each in page]
         await node.clock.sleep(0)
-    return await inventory.parse_lists({RowKind.PROJECTS: projects, RowKind.TASKS: rows}, node.clock), stalled
+    lists = {RowKind.PROJECTS: projects, RowKind.TASKS: rows}
+    return await node.compute(partial(inventory.parse_lists, lists)), stalled
 
 
 def _find_missing_work(theirs: MigrationSystemData, ours: MigrationSystemData) -> Iterator[RetirementRisk]:

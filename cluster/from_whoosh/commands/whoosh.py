@@ -142,9 +142,7 @@ async def _copy_missing_data(
         try:
             source_data = await (_read_whoosh(whoosh, cluster) if to_cluster else _read_cluster(cluster))
             if to is move.TaskDestination.BRIEF:
-                completed = move.list_tasks_missing_from_briefs(
-                    source_data, await inventory.read_lists(cluster, SystemClock())
-                )
+                completed = move.list_tasks_missing_from_briefs(source_data, await inventory.read_lists(cluster))
                 source_data = source_data._replace(left=[*source_data.left, *completed])
             if dry_run:
                 due = move.plan_migration_steps(
