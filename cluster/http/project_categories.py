@@ -28,6 +28,8 @@ from swoosh.status.wait_reasons import UNUSED_PROJECT_WAIT_TEXT, ProjectConditio
 REREAD_PROJECTS = 100
 REREAD_SECONDS = 4.0
 """A request reads `REREAD_PROJECTS` unchanged projects again, if they were last read at least this long ago."""
+REREAD_PAUSE_SECONDS = 1.0
+"""The requests in this time after that read no unchanged projects, so that many open pages cost no more than one."""
 TRUSTED_SECONDS = 300.0
 ROUND_SECONDS = 240.0
 """The background reads them all in this time, so that a request seldom meets one that is no longer trusted."""
@@ -102,11 +104,15 @@ class ProjectCategoryIndex(LazyProjectIndex):
         self._group_by_project: dict[str, _Group] = {}
         self._read_at: OrderedDict[str, float] = OrderedDict()
         """Says when each project that can change without a step was read, in monotonic seconds, the oldest first."""
+        self._reread_at = -math.inf
 
     async def refresh(self) -> None:
         """Read the projects that have changed, those that are no longer trusted, and a few that are aging."""
         self._changed.update(self._iter_read_before(TRUSTED_SECONDS))
-        self._changed.update(islice(self._iter_read_before(REREAD_SECONDS), REREAD_PROJECTS))
+        now = self._clock.monotonic()
+        if now >= self._reread_at + REREAD_PAUSE_SECONDS:
+            self._reread_at = now
+            self._changed.update(islice(self._iter_read_before(REREAD_SECONDS), REREAD_PROJECTS))
         await self.reindex_changed_projects()
 
     async def reindex_aging_projects(self, elapsed_seconds: float) -> None:

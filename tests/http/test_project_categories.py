@@ -68,7 +68,7 @@ async def test_only_projects_with_work_are_read_again_and_only_a_few_at_a_time(r
     monkeypatch.setattr(project_categories, "REREAD_PROJECTS", 1)
     node, app = build_app_with_work("a", "b", "c")
     await app[CATEGORY_INDEX].refresh()
-    for seconds, expected in ((1, ""), (REREAD_SECONDS, "a"), (1, "b"), (TRUSTED_SECONDS, "abc")):
+    for seconds, expected in ((1, ""), (REREAD_SECONDS, "a"), (0.5, ""), (1, "b"), (TRUSTED_SECONDS, "abc")):
         read.clear()
         node.clock.advance(seconds)
         await app[CATEGORY_INDEX].refresh()
