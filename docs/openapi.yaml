@@ -2577,7 +2577,7 @@ components:
       required: [status, summary, faults_left, node, leader, index, cluster_id, insecure, traffic, checkpoint, halted, members]
       properties:
         status: {enum: [healthy, degraded, cold, no_leader, diverged]}
-        verdict: {type: string, description: "As `status`, but `no_leader` whenever this node has no majority or cannot reach its leader, `refusing` if the leader accepts no work, and `needs_attention` in place of `healthy` while an outside system fails or a node keeps restarting"}
+        verdict: {type: string, description: "As `status`, but `no_leader` whenever this node has no majority or cannot reach its leader, `refusing` if the leader accepts no work, `degraded` if another member is, and `needs_attention` in place of `healthy` while an outside system fails or a node keeps restarting"}
         work: {$ref: "#/components/schemas/WorkVerdict"}
         summary: {type: string, description: The reason in one line}
         no_majority_since_ms: {type: [integer, "null"], description: "Since when this node has had no contact with a majority; null while it has"}

@@ -42,7 +42,9 @@ def derive_truth(drill: Drill, nodes: Collection[str], running: Collection[str],
     responding = set(running).difference(faulty if kind is FaultKind.PAUSE else ())
     connected = responding.difference(faulty if kind in _CUTTING_FAULTS else ())
     serving = connected if 2 * len(connected) > len(nodes) else set()
-    is_healthy = len(serving) == len(nodes) and drill.signals.verdict in _VERDICTS_OF_WORKING_NODES
+    is_whole_at_times = kind is FaultKind.FLAP  # the pages are compared while the link works
+    is_working = is_whole_at_times or drill.signals.verdict in _VERDICTS_OF_WORKING_NODES
+    is_healthy = len(serving) == len(nodes) and is_working
     return Truth(set(nodes) - responding, responding - serving, serving, is_healthy)
 
 

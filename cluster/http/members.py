@@ -76,6 +76,7 @@ class MemberReport(msgspec.Struct, frozen=True):
     keeps_restarting: bool = False
     accepted: int | None = None
     accepted_seconds: float | None = None
+    is_degraded: bool = False
 
 
 MEMBER_REPORT_CALL = PeerCall[str, MemberReport]("/peer/report", None, Decoder(MemberReport))
@@ -143,6 +144,7 @@ class MemberReportCollector:
             accepted=self.traffic.accepted,
             accepted_seconds=self.traffic.seconds,
             keeps_restarting=any(each.code is NodeProblemCode.RESTARTING for each in problems),
+            is_degraded=node.health.reason is not None,
             failing_providers=tuple(each.name for each in node.providers if each.problem and health.is_leader(node)),
         )
 
@@ -272,6 +274,10 @@ async def build_members_body(app: web.Application, *, sees_all_projects: bool) -
         work = leader_report.work
     verdict = status
     summary = format_cluster_summary(node, status, quorum.faults_left)
+    degraded = sorted(member for member, report in reports.items() if report.is_degraded and member not in joining)
+    if status == "healthy" and degraded:  # this node's status leaves out what only another node knows, such as its disk
+        verdict = "degraded"
+        summary = "; ".join([*(f"{member}: {reports[member].trouble}" for member in degraded), summary])
     leader = _find_reachable_leader(node)
     no_majority_since_ms = find_majority_loss_ms(node)
     if status != "diverged" and (no_majority_since_ms is not None or (leader is None and status != "cold")):
@@ -281,7 +287,7 @@ async def build_members_body(app: web.Application, *, sees_all_projects: bool) -
         absences = "" if quorum.all_here else f"; {summary}"
         summary = f"No work is accepted: {work.reason}{absences}"
     elif work.accepted and leader_report and leader_report.failing_providers:
-        verdict = "needs_attention" if status == "healthy" else status
+        verdict = "needs_attention" if verdict == "healthy" else verdict
         summary += f"; there is a problem with {', '.join(leader_report.failing_providers)}"
     if restarting := sorted(member for member, report in reports.items() if report.keeps_restarting):
         verdict = "needs_attention" if verdict == "healthy" else verdict
@@ -390,7 +396,7 @@ def build_member_rows(
     for member in sorted({*peers_by_id, *reports, *list_joining_nodes(node)}):
         report = reports.get(member)
         known = msgspec.structs.asdict(report or MemberReport("unknown", 0, 0, 0))
-        for unserved in ("plugin_data", "elections", "work", "failing_providers", "keeps_restarting"):
+        for unserved in ("plugin_data", "elections", "work", "failing_providers", "keeps_restarting", "is_degraded"):
             del known[unserved]
         trouble = faults.get(member) if report is None else note_other_version(report.trouble, report.version, version)
         rows.append(

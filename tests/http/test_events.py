@@ -1,12 +1,14 @@
 """Who may read events, and what they say about refused credentials."""
 
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from cluster.events.event import Event, EventKind
 from cluster.events.outages import Period
 from cluster.events.reported_outages import read_reported_outages, record_reported_outages
+from cluster.http import members
 from swoosh.client import Key
 from swoosh.client.tokens import create_read_token
 from tests.helpers.core.charts import released_chart
@@ -61,6 +63,17 @@ async def test_the_verdict_is_not_just_healthy_while_a_sink_fails(node, ask):
     assert (body["status"], body["verdict"], body["work"]["accepted"]) == ("healthy", "needs_attention", True)
     assert body["summary"].endswith("; there is a problem with slurp")
     assert (await ask.get("/health")).body["problems"] == [{"code": "provider", "node": None, "subject": "slurp"}]
+
+
+async def test_the_verdict_is_degraded_while_another_member_is(node, ask, monkeypatch):
+    node.begins("default")
+    own = members.MemberReport("leader", 1, 1, 1)
+    other = members.MemberReport("follower", 1, 1, 1, trouble="low disk space", is_degraded=True)
+    reports = AsyncMock(return_value={node.config.node_id: own, "n3": other})
+    monkeypatch.setattr(members.MemberReportCollector, "fetch_reports", reports)
+    body = (await ask.get("/members")).body
+    assert (body["status"], body["verdict"]) == ("healthy", "degraded")
+    assert body["summary"].startswith("n3: low disk space; ")
 
 
 async def test_the_verdict_is_not_just_healthy_while_a_node_keeps_restarting(node, ask, monkeypatch):
