@@ -12,7 +12,7 @@ many are nested.
 YAML_DEPTH_MAX = 100
 YAML_VALUES_MAX = 1_000_000
 """Limits the values of a document, with each alias counted as what it stands for."""
-_TOO_DEEP = "it is nested too deeply"
+_TOO_DEEP = f"it is nested too deeply; the limit is {YAML_DEPTH_MAX} levels"
 
 
 def parse_yaml(text: str, *, has_octal_numbers: bool = False) -> Any:

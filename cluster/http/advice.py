@@ -21,6 +21,7 @@ from swoosh.hashing import HASH_PREFIX
 from swoosh.machine import Machine
 from swoosh.outcome import ADVICE, Answer, Code, FactAccepted, Refused
 from swoosh.principal import CANONICAL_PREFIX, WHOOSH_CALLER_PREFIX
+from swoosh.proposal import PREVIOUS_STATE_REF
 from swoosh.regions.environment import DEFAULT_CAPACITY_POOL
 from swoosh.schema import format_type_shape
 from swoosh.state import ProjectRegions
@@ -72,6 +73,8 @@ def _complete_answer(node: Node, answer: Answer, awaited: Mapping[str, str]) -> 
         return replace(answer, warning=f"This fact is stored, but has no effect: its subject must be {expected}.")
     if not isinstance(answer, Refused) or answer.failing_guard == "authorised":
         return answer
+    if answer.code is Code.STALE_STATE and "".join(answer.reasons).startswith(PREVIOUS_STATE_REF):
+        return replace(answer, advice="Fix the first refusal in this batch and project. Then send the rest again.")
     if answer.code in _OUTDATED_CODES and (outdated := explain_outdated_statechart(node.chart.version)):
         return replace(answer, advice=f"{ADVICE[answer.code].do} If that is not the cause: {outdated}.")
     if (transition := node.chart.get_statechart(answer.project).find_transition(answer.transition)) is None:

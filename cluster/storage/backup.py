@@ -309,7 +309,7 @@ def _parse_table_of_contents(path: Path, members: tarfile.TarFile) -> BackupCont
             )
         contents = msgspec.json.decode(data, type=BackupContents)
     except DECODE_OR_DEPTH_ERRORS as error:
-        raise CorruptDataError(f"{path} is damaged: {CONTENTS_FILE_NAME}: {error}") from None
+        raise CorruptDataError(f"{path} is damaged: {CONTENTS_FILE_NAME}: {error}. Use another backup") from None
     contents.offer.check_file_names()
     if invalid := [
         file.name for file in contents.history if not history.is_history_file_name(file.name) or file.size < 0

@@ -62,8 +62,8 @@ leaves out the limits below.
 A project may have `TASKS_MAX` unfinished tasks. Further tasks are refused until some are finished. Finished tasks do
 not count, nor do tasks that a caller has completed through WHOOSH's routes.
 
-If two phases of a plan have more than about 30 tasks each, the last three of every 700 tasks of the first phase wait
-for the others, and the second phase waits for those three. If you drop all three, it can begin.
+If two phases of a plan have more than about 30 tasks each, the first phase is divided into equal parts of at most
+700 tasks. The last three tasks of each part wait for its other tasks, and the second phase waits for those three.
 
 A subtask is an ordinary task that its parent waits for. A task can wait for at most `DEPENDENCIES_MAX` others. If it
 has more direct subtasks, it waits only for the last ones, and SWOOSH says so when it reads the plan. A Markdown

@@ -150,6 +150,11 @@ async def test_a_batch_and_a_fact_follow_a_restored_cluster_too() -> None:
     assert isinstance(await caller.fact("capacity", "default", {"units_free": 1}), FactAccepted)
 
 
+async def test_a_batch_that_no_node_would_take_is_refused_without_being_sent():
+    outcomes = await client(Script([])).batch([Draft("T", {"text": "x" * 100_000})] * 5)
+    assert [(each.code, "smaller batches" in each.reasons[0]) for each in outcomes] == [("TOO_LARGE", True)] * 5
+
+
 async def test_an_empty_batch_has_no_outcomes() -> None:
     assert await client(Script([refused("TOO_LARGE", 413)])).batch([]) == []
 

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from cluster.http import advice
-from swoosh.client import Client, Key
+from swoosh.client import Client, Draft, Key
 from tests.helpers.node.terminal import listening
 from tests.helpers.node.unreplicated_node import KEYS, UnreplicatedNode
 
@@ -44,6 +44,12 @@ async def test_the_refusals_of_a_batch_share_one_reading_of_the_status(serve, mo
     reply = await (await serve(node))("POST", "/transitions", [node.signed(each, "operator") for each in drafts])
     assert ["The project waits for tasks" in each["help"] for each in reply.body["outcomes"]] == [True] * 3
     assert compute.call_count == 1
+
+
+async def test_the_rest_of_a_batch_points_to_its_first_refusal():
+    async with listening(licensed()) as url, Client([url], key=Key(KEYS["operator"].private)) as client:
+        _, following = await client.batch([Draft("INGESTION_INDEXED", {"content_hash": HASH}, "atlas")] * 2)
+    assert following.help.startswith("Fix the first refusal")
 
 
 @pytest.mark.parametrize(("source", "window"), [("always_open", "cycle-1"), ("tidal", "tidal:0")])
