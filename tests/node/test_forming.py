@@ -194,9 +194,9 @@ def test_councils_that_never_form_take_turns_and_delay_no_other(monkeypatch: pyt
         monkeypatch.setattr(agents, "build_council_poll", by_leader)
         monkeypatch.setattr(automatic_votes, "build_council_poll", by_all)
         group.loop.run_until_complete(asyncio.sleep(seconds))
-        for looks, nodes in ((by_leader, 1), (by_all, 3)):
-            assert {call.args[0] for call in looks.call_args_list} == set(forsaken)
-            assert looks.call_count <= nodes * (seconds / agents.POLL_SECONDS + 1)
+        assert not by_leader.called, "nothing has changed, so nobody needs an offer"
+        assert {call.args[0] for call in by_all.call_args_list} == set(forsaken)
+        assert by_all.call_count <= 3 * (seconds / agents.POLL_SECONDS + 1)
         monkeypatch.setattr(watchlist, "IDLE_PROJECTS_PER_PASS", 0)  # so only its own changes can wake a council
         create(group)
         seated(group)
