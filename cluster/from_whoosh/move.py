@@ -302,6 +302,9 @@ def _plan_task_steps(pair: _ProjectInBothSystems, to: TaskDestination) -> Iterat
             if pair.decides_claims and _has_claim_ended(task, there, to):
                 yield _plan_release_step(pair.name, task, there)
                 there = there._replace(status="open")
+            if _was_done_twice(task, there):
+                advice = f"a second result of {there.id}, by {task.agent} and not {there.agent}; save it yourself"
+                yield MigrationStep(pair.name, what, advice)
             yield from _plan_claim_and_result_steps(pair.name, task, there)
         elif not task.address and (other := namesakes.get(task.issue_number)):
             advice = f"{other.id}, if you give both the same title; if that is another task, add this one yourself"
@@ -346,6 +349,12 @@ def _index_unmatched_tasks_by_number(
 
 def _is_same_work(task: WhooshListedTask, other: WhooshListedTask) -> bool:
     return (task.state, task.agent) == (other.state, other.agent)
+
+
+def _was_done_twice(task: WhooshListedTask, other: WhooshListedTask) -> bool:
+    """Return whether the two systems have different results, from different agents."""
+    agents = {task.agent, other.agent} - {"", UNKNOWN_AGENT}
+    return task.state == other.state == "DONE" and len(agents) > 1 and task.result != other.result
 
 
 def _match_tasks(pair: _ProjectInBothSystems) -> dict[str, WhooshListedTask]:

@@ -15,6 +15,7 @@ Without `whoosh.legacy_url`, this module does nothing.
 
 import asyncio
 from contextlib import suppress
+from functools import partial
 from http import HTTPStatus
 
 import aiohttp
@@ -24,6 +25,7 @@ from msgspec.structs import replace
 
 from cluster.from_whoosh.calls import WhooshCallStats
 from cluster.from_whoosh.duplicates import SentChanges, is_duplicate_or_late
+from cluster.from_whoosh.earlier_claims import find_claim_at_whoosh
 from cluster.from_whoosh.freshness import FreshnessCheck, StaleRequestError
 from cluster.from_whoosh.legacy import ANSWERED_BY_HEADER, DocumentReader
 from cluster.from_whoosh.mesh import MeshFallback
@@ -35,7 +37,7 @@ from cluster.http import responses
 from cluster.http.access import is_whoosh_path
 from cluster.http.legacy_proxy import HeaderPairs, build_forwarded_headers, relay_response
 from cluster.http.request import IS_PROXIED_REQUEST_KEY, LIMITS_APP_KEY, Handler, read_limited_body
-from cluster.http.whoosh.arrival import IS_DECIDED_BY_WHOOSH_KEY
+from cluster.http.whoosh.arrival import FIRST_CLAIM_CHECK_KEY, IS_DECIDED_BY_WHOOSH_KEY
 from cluster.http.whoosh.webhooks import LATE_RESPONSE_KEY
 from cluster.network.outbound import GRACE_END_MARGIN_SECONDS, OutboundBlocked, OutboundHttpTransport
 from cluster.node.node import Node
@@ -73,6 +75,7 @@ class WhooshProxy:
         self._node = node
         self._http = http
         self._mirror = mirror
+        self._read = read
         self._url = node.config.whoosh.legacy_url
         self.calls = WhooshCallStats(start=f"{node.config.node_id} {node.clock.wall_us()}" if self._url else "")
         self._names = ProjectIdTranslator(node.machine.has_project, read, node.clock)
@@ -139,6 +142,8 @@ class WhooshProxy:
         self._freshness.record_arrival(request)
         self.recorder.record_if_webhook(request, body)
         if by == "swoosh":
+            path = request.rel_url.raw_path_qs
+            request[FIRST_CLAIM_CHECK_KEY] = partial(find_claim_at_whoosh, node, self._read, self._tasks, path)
             response = await handler(request)
             if LATE_RESPONSE_KEY in request:
                 _ = node.spawn(self._send_to_whoosh_after_final_outcome(request, body))

@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from cluster.cli import main
-from cluster.from_whoosh import move
+from cluster.from_whoosh import earlier_claims, move
 from tests.from_whoosh.conftest import issue, replacing
 from tests.helpers.standins.whoosh import whoosh
 
@@ -104,6 +104,31 @@ async def test_a_claim_under_the_old_id_stays(systems):
     await systems.ask.post("/api/v1/tasks/atlas.7/claim", {"agent_id": "ada"}, checked=False)
     await systems.run("hand-back")
     assert systems.at_whoosh == ("claimed", "ada")
+
+
+@pytest.mark.parametrize("steps", [("claim",), ("claim", "complete")])
+async def test_a_task_that_whoosh_has_handed_out_is_not_given_to_a_second_agent(systems, monkeypatch, steps):
+    monkeypatch.setattr(earlier_claims, "READ_TIMEOUT_SECONDS", 60)
+    for step in steps:
+        await systems.ask.post(f"/api/v1/tasks/atlas.7/{step}", {"agent_id": "ada", "result": "A"}, checked=False)
+    reply = await systems.ask.post("/api/v1/tasks/atlas.issue-7/claim", {"agent_id": "bob"}, checked=False)
+    assert reply.status == 409 and "at WHOOSH, as atlas.7" in reply.text
+    await systems.run("import")
+    assert (await systems.ask.get("/api/v1/tasks/atlas.issue-7")).body["claimed_by"] == "ada"
+
+
+async def test_an_agent_may_claim_the_copy_of_its_own_task(systems):
+    await systems.ask.post("/api/v1/tasks/atlas.7/claim", {"agent_id": "ada"}, checked=False)
+    await systems.post("claim", {"agent_id": "ada"})
+
+
+@pytest.mark.parametrize("command", ["hand-back", "import"])
+async def test_a_task_that_was_done_in_both_systems_is_named(systems, command):
+    for step in ("claim", "complete"):
+        await systems.ask.post(f"/api/v1/tasks/atlas.7/{step}", {"agent_id": "ada", "result": "A"}, checked=False)
+        await systems.post(step, {"agent_id": "bob", "result": "B"}, UNSEEN)
+    output = await systems.run(command)
+    assert "a second result of atlas." in output and "nothing is missing" not in output
 
 
 async def test_while_whoosh_answers_its_claims_stay_and_their_ends_are_imported(systems):

@@ -132,6 +132,14 @@ async def test_a_bypass_is_not_shown_without_a_whoosh_to_go_to(serve: Serve) -> 
     assert "SWOOSH answers all callers" in shown.output and "Bypass" not in shown.output
 
 
+async def test_a_bypass_says_so_if_no_node_has_a_whoosh(serve, tmp_path, monkeypatch):
+    monkeypatch.setattr(rollout, "SWITCH_SECONDS_MAX", 0)
+    ask = await serve(UnreplicatedNode(), Peers(n2=WhooshCallStats(), n3=WhooshCallStats()))
+    key = tmp_path / "admin.pem"
+    key.write_bytes(Key(KEYS["admin"].private).pem())
+    assert "No node has a WHOOSH" in (await run(ask, "rollout", "bypass", "--key", str(key))).stderr
+
+
 class LaggingPeers:
     """The other nodes. n3 applies the log only after it has been asked ``questions`` times."""
 

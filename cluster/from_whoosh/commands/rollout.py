@@ -215,10 +215,15 @@ async def _wait_for_all_nodes(connection: CommandConnection, key: Key, outcome: 
     try:
         async with connection.create_client(key) as client:
             behind = await wait_until_members_have_applied(client.get, outcome.index, SystemClock(), SWITCH_SECONDS_MAX)
+            has_no_whoosh = _has_no_whoosh(await client.get("/rollout"))
     except ClientError as error:
         print_message(f"The change is accepted, but whether all nodes have it is unknown: {error}")
         print_message("`swoosh status` shows whether a node lags behind.")
         return
+    if has_no_whoosh:
+        print_message(
+            "No node has a WHOOSH, so SWOOSH still answers every call. To change that, set whoosh.legacy_url."
+        )
     if behind:
         print_message(
             f"The change is accepted, but not confirmed by {', '.join(behind)}. A node that is cut off routes as "

@@ -7,7 +7,7 @@ members, because any of them may have stamped a recent step, and this node's own
 
 import socket
 import struct
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import NamedTuple
 
 from aiohttp import web
@@ -26,6 +26,8 @@ passed, and an imported task gets a project if its repository has none.
 """
 IS_DECIDED_BY_WHOOSH_KEY = web.RequestKey("is_decided_by_whoosh", bool)
 """Is set on a request that WHOOSH answers, and that this cluster only follows. Such a request is never late."""
+FIRST_CLAIM_CHECK_KEY = web.RequestKey[Callable[[str], Awaitable[str | None]]]("first_claim_check")
+"""Is set while the nodes have a WHOOSH. Given an agent, it returns why to refuse a task's first claim, or None."""
 SOCKET_AGE_ERROR_US = 10_000
 """The kernel counts a socket's times in ticks, which are at most this long."""
 FRESH_US = 20_000
