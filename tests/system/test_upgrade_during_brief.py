@@ -1,6 +1,7 @@
 """An operator upgrades the last release's cluster and runner as docs/upgrades.md says, in the middle of a brief.
 
-The chaos callers work meanwhile, and the operator goes back once before the activation.
+The cluster is also in the middle of a migration from the simulated WHOOSH. WHOOSH's callers and the chaos callers work
+meanwhile, and the operator goes back once before the activation.
 The nodes, the helper, the runner, HAProxy and Gitea are real. The last release runs with today's packages.
 """
 
@@ -38,6 +39,7 @@ from tests.helpers.common.source_tree import ROOT
 from tests.helpers.standins.scripted_claude import script
 from tests.helpers.system.gitea import needs_gitea, shared_gitea
 from tests.helpers.system.machines import machine, until
+from tests.system.migrating import Migration, Whoosh
 
 __all__ = ["machine"]
 pytestmark = [needs_gitea, pytest.mark.extended, pytest.mark.needs("haproxy"), pytest.mark.timeout(1800)]
@@ -80,8 +82,14 @@ def release(tmp_path):
 
 
 @pytest.fixture
-def platform(release, tmp_path):
-    with closing(PlainPlatform.create(tmp_path, "--windows", "always_open", version=release)) as platform:
+def whoosh(start):
+    return Whoosh(start)
+
+
+@pytest.fixture
+def platform(release, whoosh, tmp_path):
+    options = ("--windows", "always_open", "--replaces", whoosh.url)
+    with closing(PlainPlatform.create(tmp_path, *options, version=release)) as platform:
         yield platform
 
 
@@ -205,7 +213,7 @@ class ChaosCallers:
 class Operator:
     """Runs the cluster. Without systemd, it starts and restarts the services as `apply` would."""
 
-    def __init__(self, platform, workstation, start):
+    def __init__(self, platform, whoosh, workstation, start):
         self._platform = platform
         self._workstation = workstation
         self._start = start
@@ -220,6 +228,7 @@ class Operator:
         self._addresses = [f"{LOOPBACK}:{node.http[1]}" for node in directory.nodes]
         self.node_urls = [f"http://{address}" for address in self._addresses]
         self.url = f"http://{LOOPBACK}:{self._port}"
+        self.migration = Migration(whoosh, workstation, self.url)
 
     def run(self, command):
         return self._workstation.sh(f"swoosh {command} --cluster my-cluster")
@@ -229,6 +238,7 @@ class Operator:
 
     def deploy(self, release):
         install(self._workstation, release)
+        self.migration.set_up_tokens(self._platform)
         self._platform.apply()
         self._workstation.sh("swoosh prepare my-cluster")  # the platform has generated these files with today's code
         self._balancer = self._start_balancer(release)
@@ -239,7 +249,7 @@ class Operator:
     def prepare_upgrade(self, backup):
         self.run(f"snapshot save {backup}")
         install(self._workstation, ROOT)
-        self._workstation.sh(f"swoosh verify {backup} && swoosh prepare my-cluster")
+        self._workstation.sh(f"swoosh verify {backup} && echo y | swoosh prepare my-cluster")
         self._platform.version = ROOT
 
     def upgrade_all_nodes_and_go_back(self, release):
@@ -258,6 +268,8 @@ class Operator:
         self._balancer.send_signal(signal.SIGUSR1)  # as in a reload, the old process finishes its requests
         self._platform.wait_until_ready()
         self._platform.apply("node-2")
+        until("the end of the old HAProxy", lambda: self._balancer.exit_code is not None)
+        self.migration.note_end_of_old_balancer()
 
     def let_old_node_install_snapshot(self, release, writer):
         """Keep the third node down until both upgraded nodes have deleted log entries that it lacks."""
@@ -277,6 +289,7 @@ class Operator:
 
     def upgrade_last_node_and_helper(self):
         assert self._platform.apply() == ["node-3"]
+        self.migration.note_end_of_old_nodes()
         self._helper.stop()
         self._start_helper()
 
@@ -337,9 +350,11 @@ class Brief:
         (self._runner.home / "may-finish").touch()
 
 
-def test_no_step_is_lost_and_nothing_is_doubled(platform, release, machine, start, tmp_path):
-    operator = Operator(platform, machine("workstation"), start)
+def test_no_step_is_lost_and_nothing_is_doubled(platform, whoosh, release, machine, start, tmp_path):
+    operator = Operator(platform, whoosh, machine("workstation"), start)
     operator.deploy(release)
+    migration = operator.migration
+    migration.begin()
     old, _, _ = operator.list_versions()
     operator.run(f"""propose PROJECT_CREATED --project {LEDGER} --inputs '{{"brief": "b"}}'""")
     key = Key.load(platform.path / "keys/admin.pem")
@@ -356,7 +371,7 @@ def test_no_step_is_lost_and_nothing_is_doubled(platform, release, machine, star
     brief.wait_for_runs("rivers", 1)
     operator.prepare_upgrade("first.tar.gz")
 
-    with writer.writing(), callers.calling():
+    with writer.writing(), callers.calling(), migration.callers.calling():
         operator.upgrade_all_nodes_and_go_back(release)
         assert operator.list_versions() == [old] * 3
         operator.prepare_upgrade("second.tar.gz")
@@ -378,6 +393,10 @@ def test_no_step_is_lost_and_nothing_is_doubled(platform, release, machine, star
         for index in range(len(TASKS)):
             atlas.merge("ada", brief.wait_for_pull(index))
         brief.wait_for_comment(brief.issue, "verdict")
+
+    migration.finish()
+    migration.assert_whoosh_got_each_write_once()
+    migration.assert_cluster_has_each_write_once()
 
     print(f"{len(writer.outcomes)} steps; the longest pause took {writer.measure_longest_pause():.2f} s")
     for url in operator.node_urls:
