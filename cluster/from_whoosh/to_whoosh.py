@@ -37,7 +37,7 @@ from cluster.http import responses
 from cluster.http.access import is_whoosh_path
 from cluster.http.legacy_proxy import HeaderPairs, build_forwarded_headers, relay_response
 from cluster.http.request import IS_PROXIED_REQUEST_KEY, LIMITS_APP_KEY, Handler, read_limited_body
-from cluster.http.whoosh.arrival import FIRST_CLAIM_CHECK_KEY, IS_DECIDED_BY_WHOOSH_KEY
+from cluster.http.whoosh.arrival import FIRST_CLAIM_CHECK_KEY, IS_DECIDED_BY_WHOOSH_KEY, FirstClaimCheck
 from cluster.http.whoosh.webhooks import LATE_RESPONSE_KEY
 from cluster.network.outbound import GRACE_END_MARGIN_SECONDS, OutboundBlocked, OutboundHttpTransport
 from cluster.node.node import Node
@@ -143,7 +143,8 @@ class WhooshProxy:
         self.recorder.record_if_webhook(request, body)
         if by == "swoosh":
             path = request.rel_url.raw_path_qs
-            request[FIRST_CLAIM_CHECK_KEY] = partial(find_claim_at_whoosh, node, self._read, self._tasks, path)
+            check: FirstClaimCheck = partial(find_claim_at_whoosh, node, self._read, self._tasks, path)
+            request[FIRST_CLAIM_CHECK_KEY] = check
             response = await handler(request)
             if LATE_RESPONSE_KEY in request:
                 _ = node.spawn(self._send_to_whoosh_after_final_outcome(request, body))

@@ -26,8 +26,10 @@ passed, and an imported task gets a project if its repository has none.
 """
 IS_DECIDED_BY_WHOOSH_KEY = web.RequestKey("is_decided_by_whoosh", bool)
 """Is set on a request that WHOOSH answers, and that this cluster only follows. Such a request is never late."""
-FIRST_CLAIM_CHECK_KEY = web.RequestKey[Callable[[str], Awaitable[str | None]]]("first_claim_check")
-"""Is set while the nodes have a WHOOSH. Given an agent, it returns why to refuse a task's first claim, or None."""
+type FirstClaimCheck = Callable[[str], Awaitable[str | None]]
+"""Returns why to refuse a task's first claim to the given agent, or None."""
+FIRST_CLAIM_CHECK_KEY = web.RequestKey[FirstClaimCheck]("first_claim_check")
+"""Is set while the nodes have a WHOOSH."""
 SOCKET_AGE_ERROR_US = 10_000
 """The kernel counts a socket's times in ticks, which are at most this long."""
 FRESH_US = 20_000
