@@ -145,7 +145,15 @@ def commands_below(heading):
     return [block.strip() for block in re.findall(r"(?s)```sh\n(.*?)```", section)]
 
 
+def use_sandbox(user, **exceptions):
+    """Users have the sandbox by default, but tests do not."""
+    user.variables["SWOOSH_SANDBOX"] = "strict"
+    for setting, path in exceptions.items():
+        user.sh(f"git config --global swoosh.{setting} {path}", user.home)
+
+
 @pytest.mark.extended
+@pytest.mark.needs("bwrap")
 def test_the_commands_of_the_manual_lead_to_pull_requests_and_nothing_sees_the_token(machine, tmp_path):
     gitea = shared_gitea()
     seen = tmp_path / "seen"
@@ -160,6 +168,7 @@ def test_the_commands_of_the_manual_lead_to_pull_requests_and_nothing_sees_the_t
     for hook in ("pre-commit", "post-checkout", "pre-push", "reference-transaction"):
         script(ada.top / ".git/hooks" / hook, f"env >> {seen}/hooks")
     ada.variables |= {"GITEA_TOKEN": token, "ALSO_THE_TOKEN": f"token {token}"}
+    use_sandbox(ada, writable=seen, readable=look)
 
     (start,) = commands_below("From an issue to a pull request")
     assert "\n" not in start and "&&" not in start, "one command"
@@ -175,6 +184,7 @@ def test_the_commands_of_the_manual_lead_to_pull_requests_and_nothing_sees_the_t
     script(ada.folder / "bin" / "claude", "echo 'Usage limit reached'; exit 1")  # so that Grace's agents do the work
     invitation = re.search(r"swoosh-invite-\S+", ada.sh(inviting.replace("10.0.0.7", "127.0.0.1")))[0]
     grace = machine("grace")
+    use_sandbox(grace, writable=seen, readable=look)
     grace.store_login(atlas.remote_of("grace"))
     assert len(joining.splitlines()) == 2
     joining = joining.replace("https://forge.example/team/atlas.git", atlas.remote).replace(

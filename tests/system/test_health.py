@@ -101,9 +101,9 @@ async def test_a_moved_leader_hands_over_and_a_forgotten_token_is_named(found, s
     await writes_work(cluster, balancer)
 
     async def differs():
-        return (await cluster.fetch_status_report("node-3"))["settings_differ"] == {
-            "whoosh.tokens": ["node-1", "node-2"]
-        }
+        reports = [await cluster.fetch_status_report(node) for node in ("node-1", "node-2", "node-3")]
+        others = [each["settings_differ"].get("whoosh.tokens") for each in reports]
+        return others == [["node-3"], ["node-3"], ["node-1", "node-2"]]
 
     await cluster.wait_for("the difference to be noticed", differs)
     status, health = [
