@@ -32,8 +32,8 @@ def open_platform_directory(path: Path) -> PlatformDirectory:
     directory = open_directory(path)
     if not isinstance(directory, PlatformDirectory):
         raise Misconfigured(
-            f"{path} was made without --for, so each node has its own configuration and store. To change that, run "
-            f"`swoosh convert {quote(str(path))} --for PLATFORM`"
+            f"{path} was made without --for, so each node has its own configuration and store, and does not need this "
+            f"command. To move the cluster to a platform, run `swoosh convert {quote(str(path))} --for PLATFORM`"
         )
     return directory
 

@@ -78,8 +78,10 @@ class SecretFileDecryptor:
         try:
             return pyrage.decrypt(data, [self._load_age_identity()])
         except pyrage.DecryptError as error:
-            rotated = "; restart the node if `swoosh keys rotate` has changed its identity" if self.handed_over else ""
-            raise SecretError(f"{path} cannot be opened with the identity in {self.path}: {error}{rotated}") from None
+            advice = "If it was sealed for another node or cluster, seal the secret again with `swoosh keys seal`"
+            if self.handed_over:
+                advice += ". Restart the node if `swoosh keys rotate` has changed its identity"
+            raise SecretError(f"{path} cannot be opened with the identity in {self.path}: {error}. {advice}") from None
 
     def decrypt_text_file(self, path: Path) -> SecretString:
         """Decrypt a file as text, without surrounding white space."""

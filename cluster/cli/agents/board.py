@@ -55,7 +55,8 @@ def run_with_cluster_client[T](
     if not connection.own_nodes and connection.is_local_cluster_stopped and not _is_swoosh_up_running():
         where = ", ".join(connection.endpoints)
         exit_with_error(
-            f"no cluster runs at {where}; start one with `swoosh up` in your repository, or with `swoosh dev`"
+            f"no cluster runs at {where}. Start its nodes, or start a new cluster with `swoosh up` in your repository "
+            "or with `swoosh dev`"
         )
     return connection.run_with_client(work, key)
 

@@ -148,7 +148,8 @@ def restore(
             option = "--from-snapshot" if is_snapshot_or_backup(source) else "--from-store"
             exit_with_error(
                 f"{path} was made without --for, so restore into a new directory: "
-                f"`swoosh init NEW-DIRECTORY {option} {quote(str(source))}`. See docs/recovery.md#a-majority-is-lost"
+                f"`swoosh init NEW-DIRECTORY {option} {quote(str(source))}`. "
+                "See docs/recovery.md#restore-a-cluster-that-was-made-without---for"
             )
         if source.resolve().is_relative_to(path.resolve() / restoring.RESTORE_FOLDER):
             exit_with_error(f"{path / restoring.RESTORE_FOLDER} is deleted after a restore; move {source} elsewhere")

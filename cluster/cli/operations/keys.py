@@ -141,7 +141,8 @@ def seal(path: Path, into: Path | None) -> None:
             verb = "Replaced" if exists(directory.config_folder / name) else "Made"
             directory.seal_secret(name, path.read_bytes())
             print_message(
-                f'{verb} {directory.config_folder / name}. Name it in swoosh.toml as "{name}", and delete {path}.'
+                f'{verb} {directory.config_folder / name}. Name it in swoosh.toml as "{name}". '
+                f"The nodes do not need {path}, so delete it, or keep it in a safe place."
             )
             print_apply_advice(directory)
             return
@@ -165,7 +166,9 @@ def seal(path: Path, into: Path | None) -> None:
         exit_with_error(f"{target} exists; remove it first if it is to be replaced")
     except (OSError, SecretError) as error:
         exit_with_error(str(error))
-    print_message(f"Sealed into {target}. Name that file in swoosh.toml, and delete {path} once every node has it.")
+    print_message(
+        f"Sealed into {target}. Name that file in swoosh.toml. Once every node has it, delete {path}, or keep it in a safe place."
+    )
 
 
 @keys.command(epilog="Example: swoosh keys rotate my-cluster")

@@ -48,7 +48,13 @@ def check(connection: CommandConnection) -> None:
     step = describe_next_upgrade_step(found, chart)
     having = _list_nodes_with_chart(found, chart)
     rows = (
-        (name, said["version"], shorten_hash(said["chart_hash"]), name in having, "; ".join(said["missing"]))
+        (
+            name,
+            said["version"],
+            shorten_hash(said["chart_hash"]),
+            "yes" if name in having else "no",
+            "; ".join(said["missing"]),
+        )
         for name, said in sorted(found.reports.items())
     )
     document = {"chart_hash": chart.hash, "supported_by": having, "obstacles": obstacles, "next": step}
@@ -81,7 +87,7 @@ def activate(connection: CommandConnection, wait: bool) -> ProposalToSign:
     older = [report for report in found.reports.values() if report["chart_hash"] != chart.hash]
     if any(report.get("readers", {}).get("state") == "anybody" for report in older):
         print_message(
-            f'From now on, reads need a key or a token, unless http.readers is set to "anybody". {WHO_NEEDS_A_TOKEN}'
+            f'After the activation, reads need a key or a token, unless http.readers is set to "anybody". {WHO_NEEDS_A_TOKEN}'
         )
     inputs = {"chart_hash": chart.hash, "version": chart.version, "supported_by": _list_nodes_with_chart(found, chart)}
     return ProposalToSign("CHART_ACTIVATED", inputs)
