@@ -167,10 +167,9 @@ def test_the_long_description_has_no_link_into_the_repository(built: Path) -> No
 
 @pytest.mark.extended
 @pytest.mark.parametrize("name", ["kaching", "backbeat", "agent"])
-def test_a_simulator_starts_under_both_names(installed: Path, tmp_path: Path, name: str) -> None:
+def test_a_simulator_starts(installed: Path, tmp_path: Path, name: str) -> None:
     _, _, options = run(installed / "swoosh", "simulate", name, "--help", cwd=tmp_path).partition("Options:")
     assert options
-    assert "Options:" in run(installed / f"swoosh-{name}-sim", "--help", cwd=tmp_path)
 
 
 @pytest.mark.parametrize("options", ["kubernetes", "compose", "swarm --image swoosh --at a", "systemd --at a"])
