@@ -192,7 +192,7 @@ async def test_any_name_and_text_is_moved_there_and_back_whole(legacy: Legacy, t
             plan = parse_brief_plan((folder / f"{each}.md").read_text()).tasks
             assert plan == {"1": "Close &lt;!-- the comment", "2": "Read it"}
             cluster.whoosh.apply_request_with_next_fault(
-                WhooshWriteRequest("ingest", each, {"issue": {"number": 1, "title": "Close"}})
+                WhooshWriteRequest("ingest", each, {"issue": {"number": 1, "title": "Close <!-- the comment"}})
             )
             cluster.whoosh.apply_request_with_next_fault(WhooshWriteRequest("claim", f"{each}.1", {"agent_id": "ada"}))
         again = json.loads((await legacy.run(*command)).stdout)

@@ -212,8 +212,8 @@ def test_its_node_takes_no_unsigned_proposal(top: Path, start: Start) -> None:
 
 
 @pytest.mark.extended
-def test_an_older_cluster_says_why_it_cannot_store_a_setup(
-    top: Path, up: Callable[..., BackgroundProgram], start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_a_cluster_with_an_old_statechart_asks_for_the_activation(
+    top: Path, start: Start, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     older = next(chart for chart in packaged_chart().others if chart.version == "4")
     monkeypatch.setattr("cluster.config.packaged_chart", lambda: older)
@@ -222,9 +222,8 @@ def test_an_older_cluster_says_why_it_cannot_store_a_setup(
     key = LocalServer().create_cluster_files(folder, base, 1)
     start("serve", "--config", folder / "node-1" / "swoosh.toml")
     there = ("--join", f"127.0.0.1:{base + 1}", "--key", key)
-    assert up(*there, "--setup", "").interrupt() == 0
-    done = swoosh("up", "--protect", "deploy", cwd=top, XDG_CACHE_HOME=str(tmp_path / "cache"))
-    assert done.returncode == 1 and "cannot store --setup, --protect or --cache: this cluster" in done.stderr
+    done = swoosh("up", *there, cwd=top, XDG_CACHE_HOME=str(tmp_path / "cache"))
+    assert done.returncode == 1 and "then run: swoosh upgrade activate" in done.stderr
 
 
 @pytest.mark.extended

@@ -97,7 +97,7 @@ def test_a_signal_during_work_saves_it_and_gives_the_task_back(user, tmp_path, h
     assert (task["State"], task["Failures"], task["Attempts"][-1]["Cause"]) == ("OPEN", 0, "stopped")
     assert user.atlas.git("show", "swoosh/tasks/parser:half.txt") == "half"
     assert "Continue:  swoosh up --agent claude --tasks PLAN.md" in running.read_log()
-    assert "does not follow the plan" in user.report()["warnings"][-1]
+    assert "does not follow the plan" in user.report()["needs_you"][-1]["why"]
 
 
 @pytest.mark.extended
