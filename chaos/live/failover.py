@@ -67,6 +67,7 @@ async def measure_faults_under_load(
     finally:
         done.set()
         await working
+    await cluster.wait_until_ready()
     await cluster.wait_for_equal_states()
     calls = callers.calls
     on_record = await legacy.count_applications(cluster.endpoints[0], calls)

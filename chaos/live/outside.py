@@ -16,8 +16,8 @@ HAPROXY = DEPLOY / "haproxy" / "haproxy.cfg"
 CLUSTERS = DEPLOY / "haproxy" / "clusters.cfg"
 ALERTS = DEPLOY / "prometheus" / "alerts.yml"
 GRAFANA_HOMES = (Path("/usr/share/grafana"), Path("/opt/homebrew/opt/grafana/share/grafana"))
-DROPPED_REQUEST_FIELDS = " -1 0 - - D"
-"""These fields of a line in HAProxy's log say: no status, no bytes sent, no cookies, and the server went down."""
+DROPPED_REQUEST_FIELDS = " 0 - - D"
+"""These fields of a line in HAProxy's log say: no bytes sent, no cookies, and the server went down."""
 
 
 class Haproxy(BackgroundProgram):
