@@ -167,7 +167,8 @@ def seal(path: Path, into: Path | None) -> None:
     except (OSError, SecretError) as error:
         exit_with_error(str(error))
     print_message(
-        f"Sealed into {target}. Name that file in swoosh.toml. Once every node has it, delete {path}, or keep it in a safe place."
+        f"Sealed into {target}. Name that file in swoosh.toml. "
+        f"Once every node has it, delete {path}, or keep it in a safe place."
     )
 
 

@@ -87,7 +87,8 @@ def activate(connection: CommandConnection, wait: bool) -> ProposalToSign:
     older = [report for report in found.reports.values() if report["chart_hash"] != chart.hash]
     if any(report.get("readers", {}).get("state") == "anybody" for report in older):
         print_message(
-            f'After the activation, reads need a key or a token, unless http.readers is set to "anybody". {WHO_NEEDS_A_TOKEN}'
+            'After the activation, reads need a key or a token, unless http.readers is set to "anybody". '
+            + WHO_NEEDS_A_TOKEN
         )
     inputs = {"chart_hash": chart.hash, "version": chart.version, "supported_by": _list_nodes_with_chart(found, chart)}
     return ProposalToSign("CHART_ACTIVATED", inputs)
