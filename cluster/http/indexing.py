@@ -1,9 +1,10 @@
 """Builds a node's indexes over all projects in the background, so that no caller has to wait for them.
 
 Most of the work is reading each project from the store, so one pass serves all indexes. A caller that comes before its
-end builds the rest itself.
+end builds the rest itself. If a start takes too long, the indexes that only the page needs get a second pass.
 """
 
+import math
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
@@ -20,6 +21,8 @@ from swoosh.machine import FATAL_ERRORS
 CATCH_UP_POLL_SECONDS = 0.05
 READINESS_DELAY_SECONDS_MAX = 4.8
 """The readiness probe waits this long for the first pass. After that, a slow first answer is better than none."""
+PLANNED_PASS_SECONDS = 3.5
+"""While the first pass is too slow to end in this time, it builds only the urgent indexes."""
 FEW_PROJECTS = 200
 """A caller hardly notices reading so many, so they neither delay readiness nor start another pass."""
 CHECK_SECONDS = 5.0
@@ -55,7 +58,9 @@ class IndexBuilder:
         while not self._node.health.has_caught_up:
             await clock.sleep(CATCH_UP_POLL_SECONDS)
         self._began_at = clock.monotonic()
-        await self._index_changed_projects()
+        await self._index_changed_projects(PLANNED_PASS_SECONDS)
+        if self._has_many_changes:
+            await self._index_changed_projects()
         self._is_starting = False
         while True:
             await clock.sleep(compute_seconds_to_next_multiple(clock, CHECK_SECONDS))
@@ -65,13 +70,17 @@ class IndexBuilder:
                 with _log_errors():
                     await index.reindex_aging_projects(CHECK_SECONDS)
 
-    async def _index_changed_projects(self) -> None:
+    async def _index_changed_projects(self, planned_seconds: float = math.inf) -> None:
         machine = self._node.machine
         clock = self._node.clock
-        pause_at = clock.monotonic() + SLICE_SECONDS
-        for project_id in reversed(machine.project_ids()):  # the order of the search for boards
+        began_at = clock.monotonic()
+        pause_at = began_at + SLICE_SECONDS
+        project_ids = machine.project_ids()
+        urgent = [index for index in self._indexes if index.IS_URGENT]
+        for number, project_id in enumerate(reversed(project_ids), 1):  # the order of the search for boards
             self._boards.scan_next_project(machine)
-            for index in self._indexes:
+            is_late = clock.monotonic() - began_at > planned_seconds * number / len(project_ids)
+            for index in urgent if is_late else self._indexes:
                 with _log_errors(project=project_id):
                     await index.reindex_if_changed(project_id)
             if clock.monotonic() >= pause_at:

@@ -94,6 +94,7 @@ class ProjectCategoryIndex(LazyProjectIndex):
     Call ``count`` and ``select`` right after ``refresh``, with no await in between.
     """
 
+    IS_URGENT = False
     _SKIPPED = frozenset({CLUSTER})
 
     def __init__(self, node: Node, reader: TaskSelector) -> None:

@@ -33,7 +33,7 @@ from swoosh.state import Council, Formation, ProjectRegions
 CHECK_SECONDS = 0.25
 IDLE_SECONDS = 60.0
 VOTE_REPEAT_SECONDS = 2.0
-PROJECTS_BETWEEN_PAUSES = 16
+PROJECTS_BETWEEN_PAUSES = 8
 VOTE_TIMEOUT_SECONDS = 2.0
 
 _log = structlog.get_logger(__name__)

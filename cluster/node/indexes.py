@@ -29,6 +29,8 @@ class LazyProjectIndex(ABC):
     Read the index right after ``reindex_changed_projects``, with no await in between.
     """
 
+    IS_URGENT = True
+    """Whether programs wait for this index, and not only people."""
     _SKIPPED = frozenset({CLUSTER, DEFAULT_PROJECT})
 
     def __init__(self, machine: Machine, clock: Clock) -> None:
@@ -52,7 +54,7 @@ class LazyProjectIndex(ABC):
     @property
     def changed_count(self) -> int:
         """Return how many projects the next reader would have to index."""
-        return len(self._changed)
+        return len(self._changed) - len(self._SKIPPED & self._changed)
 
     async def reindex_if_changed(self, project_id: str) -> None:
         """Update the index for one project."""

@@ -53,7 +53,7 @@ from swoosh.regions.council import build_council_poll, list_claimable_roles
 from swoosh.state import ProjectOutline, ProjectRegions
 
 POLL_SECONDS = 0.25
-PROJECTS_BETWEEN_PAUSES = 16
+PROJECTS_BETWEEN_PAUSES = 8
 RECHECKS_PER_POLL = 16
 OFFERS_BETWEEN_PAUSES = 8
 TIMEOUT_SECONDS = 5.0

@@ -1,6 +1,7 @@
 """A node builds its indexes in the background, and is ready when they are, or after a few seconds."""
 
 import asyncio
+from functools import partial
 
 import pytest
 from structlog.testing import capture_logs
@@ -17,7 +18,7 @@ from tests.helpers.node.unreplicated_node import UnreplicatedNode
 
 @pytest.fixture
 async def restarted(monkeypatch):
-    monkeypatch.setattr(indexing, "FEW_PROJECTS", 2)
+    monkeypatch.setattr(indexing, "FEW_PROJECTS", 1)
     node = UnreplicatedNode(clock=ManualClock(), has_caught_up=False)
     for name in "abc":
         node.does(name, "PROJECT_CREATED", {"brief": "a brief"})
@@ -74,6 +75,24 @@ async def test_readiness_waits_only_a_few_seconds(restarted):
         assert builder.delays_readiness
         await pass_time(node, indexing.READINESS_DELAY_SECONDS_MAX + 0.1)
         assert not builder.delays_readiness
+
+
+async def test_a_slow_start_builds_the_urgent_indexes_first(restarted, monkeypatch):
+    node, builder, (projects, tasks) = restarted
+    order = []
+
+    async def reindex_slowly(kind, name):
+        order.append(f"{kind} {name}")
+        node.clock.advance(indexing.PLANNED_PASS_SECONDS)
+
+    monkeypatch.setattr(projects, "_reindex_project", partial(reindex_slowly, "urgent"))
+    monkeypatch.setattr(tasks, "_reindex_project", partial(reindex_slowly, "other"))
+    monkeypatch.setattr(tasks, "IS_URGENT", False)
+    node.has_caught_up = True
+    for _ in range(10):
+        await pass_time(node, 0.1)
+    assert order == ["urgent c", "other c", "urgent b", "urgent a", "other b", "other a"]
+    assert not builder.delays_readiness
 
 
 async def test_many_new_projects_are_indexed_without_a_caller(restarted):
