@@ -25,16 +25,13 @@ def card(page, task):
 async def test_addresses(page, context):
     node = BoardNode.with_tasks(1)
     async with serving(node, context) as url:
-        for given, shown in {"": "#/default", "#atlas": "#/atlas/statechart", "#default": "#/default"}.items():
+        for given, shown in {"": "#/cluster", "#atlas": "#/atlas/statechart", "#default": "#/default"}.items():
             await page.goto(url + given)
             await expect(page).to_have_url(url + shown)
         await page.goto(f"{url}#/atlas")
         await expect(page.locator("#view")).to_contain_text("swoosh task add")
         await page.goto(f"{url}#/default/%")
         await expect(page.locator("#view")).to_contain_text("There is no page at this address")
-        node.does("atlas", "TASKS_ADDED", {"tasks": [{"id": "a", "title": "A"}]})
-        await page.goto(url)
-        await expect(page).to_have_url(f"{url}#/cluster")
 
 
 @pytest.mark.extended
@@ -43,7 +40,7 @@ async def test_a_removed_task_is_counted_and_its_page_gives_its_outcome(page, co
     node.does("default", "TASK_DROPPED", {"task": "t0", "reason": "not now"})
     remove_on_node(node, "default")
     async with serving(node, context) as url:
-        await page.goto(url)
+        await page.goto(f"{url}#/default")
         await expect(page.locator("#columns")).to_contain_text("1 of 1 finished: 1 removed")
         await expect(page.locator("#columns")).to_contain_text("No task is left")
         await page.goto(f"{url}#/default/tasks/t0")
@@ -54,7 +51,7 @@ async def test_a_change_appears_without_polling_and_disturbs_nothing(page, conte
     node = BoardNode.with_tasks(50)
     await page.add_init_script(WITHOUT_POLLING)
     async with serving(node, context) as url:
-        await page.goto(url)
+        await page.goto(f"{url}#/default")
         await column(page, "OPEN").get_by_role("button", name="Show 40 more").click()
         await card(page, "t20").get_by_text("t20").select_text()
         await card(page, "t20").get_by_role("link").focus()
@@ -82,7 +79,7 @@ async def test_many_changes_are_read_together(page, context):
     await page.add_init_script(WITHOUT_POLLING)
     async with serving(node, context) as url:
         async with page.expect_response("**/watch?*"):
-            await page.goto(url)
+            await page.goto(f"{url}#/default")
         await expect(card(page, "t0")).to_be_visible()
         await page.route("**/view/board?*", hold)
         await page.evaluate("import('/page/api.js').then((api) => { window.api = api; })")
@@ -100,7 +97,7 @@ async def test_a_board_of_ten_thousand_tasks_is_small_and_can_be_searched(page, 
     node = BoardNode.with_tasks(10_000)
     node.claim("t77", "bo")
     async with serving(node, context) as url:
-        await page.goto(url)
+        await page.goto(f"{url}#/default")
         await expect(column(page, "OPEN").get_by_role("heading")).to_have_text("Open 9,999")
         assert await page.locator("#view *").count() < 300
         await page.keyboard.press("/")
@@ -149,7 +146,7 @@ def troubled():
 
 async def test_a_troubled_board_says_why_each_task_waits_and_what_to_type(page, context):
     async with serving(troubled(), context) as url:
-        await page.goto(url)
+        await page.goto(f"{url}#/default")
         needs = page.locator("#needs")
         for text in (f"Which {MARKUP}?", "swoosh task answer t1", "A likely secret", f"FAILED {MARKUP}", "swoosh open"):
             await expect(needs).to_contain_text(text)
@@ -174,7 +171,7 @@ async def test_a_troubled_board_says_why_each_task_waits_and_what_to_type(page, 
 
 async def test_the_graph_links_to_tasks_and_has_a_table(page, context):
     async with serving(troubled(), context) as url:
-        await page.goto(url)
+        await page.goto(f"{url}#/default")
         await expect(page.locator("#needs")).to_be_visible()
         await page.keyboard.press("?")
         await expect(page.get_by_role("dialog")).to_contain_text("Go to Graph")
