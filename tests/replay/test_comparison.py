@@ -24,7 +24,7 @@ def test_the_sample_has_its_recorded_results(logs):
 
 
 def test_a_changed_effect_is_noticed(logs, monkeypatch):
-    monkeypatch.setitem(catalog.EFFECTS.retired, "judge_task_v4", {6: catalog.EFFECTS.find("judge_task_v3", 5)})
+    monkeypatch.setitem(catalog.EFFECTS.retired, "judge_task_v4", {6: catalog.EFFECTS.find("judge_task_v2", 4)})
     difference = next(filter(None, map(first_difference, logs)))
     assert b"TASK_JUDGED" in difference.entry
 
