@@ -55,7 +55,7 @@ demo: $(STAMP) ## Let a council of scripted agents turn a design brief into merg
 	@$(BIN)/swoosh dev --demo $(OPTIONS)
 
 .PHONY: test
-test: $(STAMP) ## Run the fast tests; about two minutes on two cores (FAILED=1 repeats those that failed; TESTS=)
+test: $(STAMP) ## Run the fast tests; about four minutes on two cores (FAILED=1 repeats those that failed; TESTS=)
 	@$(PYTEST) -q $(if $(FAILED)$(TESTS),-n 2 $(TESTS),$(SPLIT_FILES))
 
 .PHONY: format

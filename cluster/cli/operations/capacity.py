@@ -14,9 +14,9 @@ from cluster.cli.common.messages import print_message
 from cluster.cli.common.output import output_option, print_result
 from cluster.common.durations import SecondsRange
 
-MEASURED_TRANSITIONS_PER_SECOND = 1_151
+MEASURED_TRANSITIONS_PER_SECOND = 691
 """Is the number of transitions per second that three nodes with 128 callers handled in `make bench`."""
-MEASURED_PROJECT_TRANSITIONS_PER_SECOND = 1_112
+MEASURED_PROJECT_TRANSITIONS_PER_SECOND = 662
 """Is the number of transitions per second that one project with 32 callers handled in `make bench`."""
 TARGET_UTILIZATION = 0.5
 """Is the fraction of a cluster's measured throughput that the capacity estimate plans to use.
