@@ -91,6 +91,7 @@ if TYPE_CHECKING:
     from swoosh.client.tasks import BoardSnapshot
 
 _DEPENDENCIES_SHOWN_MAX = 8
+"""A task that closes a large phase waits for hundreds of others."""
 
 LISTED_NEW_TASKS_MAX = 10
 """If more tasks than this are added to the board at once, only their number is reported instead of each task."""
@@ -137,13 +138,6 @@ def explain_task_wait(
     return explain_wait_from_status(derive_task_status(name, board, running, workers))
 
 
-def _format_dependencies(names: Sequence[str]) -> str:
-    """Name a few of the tasks, since one that closes a large phase waits for hundreds."""
-    shown = ", ".join(names[:_DEPENDENCIES_SHOWN_MAX])
-    rest = len(names) - _DEPENDENCIES_SHOWN_MAX
-    return f"{shown} and {rest:,} more" if rest > 0 else shown
-
-
 def explain_wait_from_status(status: TaskStatus) -> str | None:
     """Say in one line why a task waits.
 
@@ -155,9 +149,9 @@ def explain_wait_from_status(status: TaskStatus) -> str | None:
         case ReadyToClaim(last) | RetryLimitReached(last=last):
             return describe_last_return_reason(last) if last else None
         case WaitingForDependencies(tasks):
-            return f"after {_format_dependencies(tasks)}"
+            return f"after {format_name_list(tasks, _DEPENDENCIES_SHOWN_MAX)}"
         case BlockedAfterGivingUp(reason, after) if after:
-            return f"after {_format_dependencies(after)}; blocked: {to_short_reason(reason)}"
+            return f"after {format_name_list(after, _DEPENDENCIES_SHOWN_MAX)}; blocked: {to_short_reason(reason)}"
         case BlockedAfterGivingUp(reason, merges=merges):
             more = "1 more task is" if merges == 1 else f"{merges} more tasks are"
             return f"blocked until {more} finished, or nothing else is under way: {to_short_reason(reason)}"
