@@ -20,7 +20,7 @@ from swoosh.machine import FATAL_ERRORS
 
 CATCH_UP_POLL_SECONDS = 0.05
 READINESS_DELAY_SECONDS_MAX = 4.8
-"""The readiness probe waits this long for the first pass. After that, a slow first answer is better than none."""
+"""The readiness probe waits this long for the indexes. After that, a slow first answer is better than none."""
 PLANNED_PASS_SECONDS = 3.5
 """While the first pass is too slow to end in this time, it builds only the urgent indexes."""
 FEW_PROJECTS = 200
