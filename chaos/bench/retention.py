@@ -105,6 +105,8 @@ async def run_benchmark(pairs: int, seconds: float, snapshots: int, directory: P
     print(f"with removal, the 99th percentile is {slower:.2f} times the usual one, in the median of {pairs} pairs")
     print(f"{refused} requests were refused; {growth:.1%} of the new data stayed")
     print(f"the archive has {size_of(archive) / max(1, archived):,.0f} bytes for each of {archived:,} records")
+    last = samples[-1].contents
+    print(f"the row of a removed task has {last.removed_task_bytes / max(1, last.removed_tasks):,.0f} bytes")
     append("retention", {"rate": rate, "pairs": turns, "samples": samples})
     misses = list(list_missed_goals(turns, samples))
     ending = RunVerdict.VIOLATED if misses else RunVerdict.HELD

@@ -1,9 +1,7 @@
 """A machine keeps projects within a limit, reads the others from the store, and decides the same either way."""
 
 import asyncio
-import gc
 import random
-import tracemalloc
 from itertools import islice
 from types import SimpleNamespace
 
@@ -115,13 +113,7 @@ def test_the_estimate_is_near_the_real_memory(text, attempts):
     for task in [f"t{n}" for n in range(20)] * attempts:
         solo.must("TASK_CLAIMED", {"task": task, "agent": "ada", "lease_ms": 60_000}, signer="alice")
         solo.must("TASK_RETURNED", {"task": task, "reason": "later"}, signer="alice")
-    solo.store.project("a")  # the first call prepares decoders
-    gc.collect()
-    tracemalloc.start()
-    project = solo.store.project("a")
-    real, _ = tracemalloc.get_traced_memory()
-    tracemalloc.stop()
-    assert 0.75 < estimate_memory_bytes(project) / real < 2.5
+    assert 0.75 < estimate_memory_bytes(solo.store.project("a")) / solo.measure_memory_bytes() < 2.5
 
 
 async def test_callers_share_one_load_which_survives_them_and_lets_others_pass():

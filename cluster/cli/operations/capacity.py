@@ -28,7 +28,7 @@ NODE_BASE_MEMORY_MIB = 600
 
 The value was measured after a million transitions, with full write buffers.
 """
-PROJECT_MEMORY_KIB = 41
+PROJECT_MEMORY_KIB = 43
 """Is the memory that a node needs for a project with 20 tasks."""
 PROJECT_CACHE_KIB = 56
 """Is what such a project counts toward ``project_cache_mib``, which includes room for the indexes of its board."""
@@ -42,7 +42,7 @@ REMOVED_TASK_DISK_BYTES = 450
 """Is the size, before compression, of the row that stays in a node's store when a task is removed after the
 retention period.
 """
-REMOVED_TASK_MEMORY_BYTES = 1_400
+REMOVED_TASK_MEMORY_BYTES = 2_000
 """Is the memory that a task which was removed after the retention period still takes, once a node has loaded the
 task's project.
 """

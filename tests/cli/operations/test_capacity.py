@@ -7,7 +7,11 @@ from typing import Any
 
 import pytest
 
+from chaos.workload import steer
 from cluster.cli.operations import capacity
+from swoosh.project_cache import estimate_memory_bytes
+from tests.helpers.core.removal import remove_finished
+from tests.helpers.node.stored_solo import StoredSolo
 from tests.helpers.node.terminal import swoosh
 
 FIGURES = (Path(__file__).resolve().parents[3] / "docs" / "figures.md").read_text()
@@ -21,6 +25,7 @@ FIGURES = (Path(__file__).resolve().parents[3] / "docs" / "figures.md").read_tex
         (r"^\| disk of a node \| .*?(\d+) KiB per transition", capacity.TRANSITION_DISK_KIB),
         (r"^\| a record in the archive \| ([\d,]+) bytes", capacity.ARCHIVED_TRANSITION_BYTES),
         (r"^\| the row of a removed task \| ([\d,]+) bytes", capacity.REMOVED_TASK_DISK_BYTES),
+        (r"^\| memory of a project in use, with 20 tasks \| (\d+) KiB", capacity.PROJECT_MEMORY_KIB),
         (r"^\| memory of a removed task \| ([\d,]+) bytes", capacity.REMOVED_TASK_MEMORY_BYTES),
         (r"^\| MB of memory of the active runner \| (\d+) ", capacity.RUNNER_MEMORY_MB),
     ],
@@ -29,6 +34,38 @@ def test_the_figures_are_those_of_the_manual(pattern: str, planned: int) -> None
     """New measurements go into docs/figures.md and cluster/cli/operations/capacity.py."""
     [figure] = re.findall(pattern, FIGURES, re.MULTILINE)
     assert int(figure.replace(",", "")) == planned
+
+
+def board_with(tasks):
+    solo = StoredSolo()
+    steer.drive(solo, lambda regions: regions.boot.licensed)
+    if tasks:
+        solo.must("TASKS_ADDED", {"tasks": [{"id": f"task-{n}", "title": f"Task {n}"} for n in range(tasks)]})
+    return solo
+
+
+def test_the_memory_of_a_project_is_as_planned():
+    solo = board_with(20)
+    kib = solo.measure_memory_bytes() / 1024
+    print(f"a project with 20 tasks takes {kib:.0f} KiB")
+    assert kib == pytest.approx(capacity.PROJECT_MEMORY_KIB, rel=0.1)
+    counted_kib = estimate_memory_bytes(solo.store.project(solo.project)) / 1024
+    assert counted_kib == pytest.approx(capacity.PROJECT_CACHE_KIB, rel=0.1)
+
+
+@pytest.mark.slow
+def test_the_memory_of_a_removed_task_is_as_planned():
+    solo = board_with(100)
+    for n in range(100):
+        work = {"task": f"task-{n}", "commit": f"{n:a>40}"}
+        solo.must("TASK_CLAIMED", {"task": work["task"], "agent": "ada", "lease_ms": 60_000}, signer="alice")
+        solo.must("TASK_DONE", work, signer="alice")
+        solo.must("TASK_JUDGED", work | {"verdict": "approve"}, signer="op")
+        solo.must("TASK_MERGED", work | {"merged": f"{n:b>40}"}, signer="pam")
+    assert len(remove_finished(solo)) == 100
+    size = (solo.measure_memory_bytes() - board_with(0).measure_memory_bytes()) / 100
+    print(f"a removed task takes {size:,.0f} bytes")
+    assert size == pytest.approx(capacity.REMOVED_TASK_MEMORY_BYTES, rel=0.1)
 
 
 def plan(*options: str) -> dict[str, Any]:

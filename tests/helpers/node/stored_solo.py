@@ -1,5 +1,7 @@
 """A `Solo` whose log is also applied to a real store, which deletes what retention removes."""
 
+import gc
+import tracemalloc
 from itertools import islice
 
 from msgspec.structs import asdict
@@ -52,6 +54,16 @@ class StoredSolo(Solo):
         """Let the period pass, and remove the oldest records as a leader would."""
         self.tick(PERIOD_MS)
         return self.must("RECORDS_REMOVED", self.removal(count))
+
+    def measure_memory_bytes(self):
+        """The memory that the project takes once it is loaded from the store."""
+        self.store.project(self.project)  # the first call prepares decoders
+        gc.collect()
+        tracemalloc.start()
+        _loaded = self.store.project(self.project)
+        size, _ = tracemalloc.get_traced_memory()
+        tracemalloc.stop()
+        return size
 
     def toggle(self, times):
         """Add records."""
