@@ -156,6 +156,11 @@ class LaggingPeers:
         return 200, msgspec.msgpack.encode(MemberReport("follower", 1, index, applied))
 
 
+async def lose_the_node_after_waiting(get, *_):
+    get.__self__.get = AsyncMock(side_effect=ClientError("no node"))
+    return ["n3"]
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("words", [("switch", "council", "legacy"), ("bypass",)])
 async def test_a_switch_ends_when_every_node_has_it_or_names_those_that_may_not(serve, tmp_path, monkeypatch, words):
@@ -174,6 +179,10 @@ async def test_a_switch_ends_when_every_node_has_it_or_names_those_that_may_not(
     monkeypatch.setattr(rollout, "SWITCH_SECONDS_MAX", 0)
     done = await run(ask, "rollout", *words, "--key", str(key))
     assert done.exit_code == 0 and "not confirmed by n3." in done.stderr
+
+    monkeypatch.setattr(rollout, "wait_until_members_have_applied", lose_the_node_after_waiting)
+    done = await run(ask, "rollout", *words, "--key", str(key))
+    assert done.exit_code == 0 and "not confirmed by n3." in done.stderr and "unknown" not in done.stderr
 
     monkeypatch.setattr(rollout, "wait_until_members_have_applied", AsyncMock(side_effect=ClientError("no node")))
     done = await run(ask, "rollout", *words, "--key", str(key))

@@ -19,7 +19,7 @@ from cluster.from_whoosh.parts import WHOOSH_PARTS
 from cluster.from_whoosh.stop_signs import STOP_SIGN_SOURCES
 from cluster.runtime.clock import SystemClock
 from swoosh.chart import parse_strict_yaml
-from swoosh.client import Accepted, ClientError, Key, Outcome
+from swoosh.client import Accepted, Client, ClientError, Key, Outcome
 from swoosh.errors import ChartError
 from swoosh.hlc import format_timestamp
 from swoosh.regions.registry import ROUTE_MODES, RolloutPlan
@@ -212,22 +212,30 @@ def bypass(connection: CommandConnection, minutes: int, end: bool, key: Key) -> 
 async def _wait_for_all_nodes(connection: CommandConnection, key: Key, outcome: Outcome) -> None:
     """Wait until every node routes by an accepted change. Say so if that is not known after a few seconds."""
     assert isinstance(outcome, Accepted)
-    try:
-        async with connection.create_client(key) as client:
+    async with connection.create_client(key) as client:
+        try:
             behind = await wait_until_members_have_applied(client.get, outcome.index, SystemClock(), SWITCH_SECONDS_MAX)
-            has_no_whoosh = _has_no_whoosh(await client.get("/rollout"))
-    except ClientError as error:
-        print_message(f"The change is accepted, but whether all nodes have it is unknown: {error}")
-        print_message("`swoosh status` shows whether a node lags behind.")
-        return
-    if has_no_whoosh:
-        print_message(
-            "No node has a WHOOSH, so SWOOSH still answers every call. To change that, set whoosh.legacy_url."
-        )
+        except ClientError as error:
+            print_message(f"The change is accepted, but whether all nodes have it is unknown: {error}")
+            print_message("`swoosh status` shows whether a node lags behind.")
+            return
+        await _warn_if_no_whoosh(client)
     if behind:
         print_message(
             f"The change is accepted, but not confirmed by {', '.join(behind)}. A node that is cut off routes as "
             "before until it is connected again. Afterwards, `swoosh whoosh import` fetches what only WHOOSH has got."
+        )
+
+
+async def _warn_if_no_whoosh(client: Client) -> None:
+    try:
+        said = await client.get("/rollout")
+    except ClientError as error:
+        print_message(f"The change is accepted, but `swoosh rollout status` could not be read afterwards: {error}")
+        return
+    if _has_no_whoosh(said):
+        print_message(
+            "No node has a WHOOSH, so SWOOSH still answers every call. To change that, set whoosh.legacy_url."
         )
 
 
