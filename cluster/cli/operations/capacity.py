@@ -46,7 +46,7 @@ REMOVED_TASK_MEMORY_BYTES = 2_000
 """Is the memory that a task which was removed after the retention period still takes, once a node has loaded the
 task's project.
 """
-RUNNER_MEMORY_MB = 132
+RUNNER_MEMORY_MB = 152
 """Is the memory of the active runner in the aged project of `make bench NAME=idle`."""
 DAY_SECONDS = 86_400
 YEAR_DAYS = 365
