@@ -17,7 +17,7 @@ CHECK_SCRIPT = """\
 while test -e draft.txt && ! test -e {go}; do sleep 0.1; done
 echo the check has "finished"
 """
-"""Once the agent has written its draft, this waits for the test."""
+"""Once the agent has written its draft, this waits for the test. The file is on the PATH, which the sandbox shows."""
 COMMENT = "Add a farewell too"
 
 
@@ -41,7 +41,7 @@ async def page(model):
 
 @pytest.fixture
 async def up(root, model):
-    made = Up(root / "work", {"check.sh": CHECK_SCRIPT.format(go=root / "go")})
+    made = Up(root / "work", {"check.sh": CHECK_SCRIPT.format(go=root / "work/bin/go")})
     (made.bin / "claude").unlink()
     made.variables["HOME"] = os.environ["HOME"]
     yield made
@@ -85,7 +85,7 @@ async def test_work_is_watched_answered_reviewed_merged_and_limited(name, root, 
     transcript = page.get_by_role("log")
     await expect(transcript).to_contain_text("draft.txt")
     await expect(transcript).not_to_contain_text("the check has finished")
-    (root / "go").touch()
+    (up.bin / "go").touch()
     await expect(transcript).to_contain_text("the check has finished")
 
     await visit(page, up)
