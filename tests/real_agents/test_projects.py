@@ -86,7 +86,6 @@ async def test_it_runs_the_projects_tools_and_adds_a_dependency(name, project, o
     monkeypatch.delenv("TMPDIR")
     monkeypatch.delenv("npm_config_offline")
     monkeypatch.setenv("PATH", f"{os.environ['PATH']}:{max(TOOLS.glob('biome-*/node_modules/.bin'))}")
-    (Path.home() / ".profile").write_text(f"PATH={os.environ['PATH']}\n")  # Codex uses a login shell
     other = "perl -e 'print 6 * 707'"
     add = project.adds["claude" if option else name]
     commands = (*project.tools, "git mv old.txt new.txt", other, add, next(iter(project.tools)))

@@ -55,6 +55,8 @@ _SANDBOX_FLAGS = ("--sandbox", "-s", "--approve-for-me", "--full-auto", *_SANDBO
 _WRITING = "workspace-write"
 _NO_SANDBOX = "danger-full-access"
 _NETWORK_ACCESS_SETTING = "sandbox_workspace_write.network_access"
+_NO_LOGIN_SHELL = "allow_login_shell=false"
+"""In a login shell, /etc/profile resets the PATH, and our sandbox hides the ~/.profile that would restore it."""
 _REJECTED_COMMAND_PATTERN = re.compile(r"(\S+) ERROR codex_core::\S+ .*?Rejected\(\W*?`(.*)` rejected: ")
 _PARSED_COMMAND_CHARS_MAX = 20_000
 _NO_NETWORK_NOTE = (
@@ -123,7 +125,7 @@ class CodexAdapter(CodingAgent):
     ) -> AgentInvocation:
         """Build the `codex exec` command line, with the sandbox options for this job."""
         mode = self._sandbox_mode
-        options = list[str]()
+        options = ["-c", _NO_LOGIN_SHELL]
         notes = list[str]()
         advice = None
         if not job.is_untrusted and self._is_checkout_trusted(access.checkout):
@@ -326,10 +328,10 @@ def _parse_completed_item(item: Mapping[str, Any]) -> Iterator[AgentEvent]:
 
 
 def _unwrap_shell_command(command: str) -> str:
-    """Return the command that the model asked for, without the ``bash -lc`` that Codex wraps around it."""
+    """Return the command that the model asked for, without the ``bash -c`` that Codex wraps around it."""
     with suppress(ValueError):
         match shlex.split(command) if len(command) <= _PARSED_COMMAND_CHARS_MAX else None:
-            case [_, "-lc", inner]:
+            case [_, "-c" | "-lc", inner]:
                 return inner
             case _:
                 pass

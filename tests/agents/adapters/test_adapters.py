@@ -183,6 +183,20 @@ def test_codex_is_told_that_tests_may_lack_the_network(machine):
     assert "local ports" in note("codex") and note("codex -c sandbox_workspace_write.network_access=true") is None
 
 
+def test_codex_keeps_the_path_because_it_uses_no_login_shell(machine):
+    invocation = create_adapter("codex").build_invocation(
+        job(), machine, "", AgentAccessGrant(ShellAccess.CHECK, machine)
+    )
+    assert "-c allow_login_shell=false" in " ".join(invocation.words)
+
+
+@pytest.mark.parametrize("flag", ["-c", "-lc"])
+def test_codex_shows_a_command_without_its_shell(machine, flag):
+    item = {"id": "1", "type": "command_execution", "command": f"/bin/bash {flag} 'make test'"}
+    events = create_adapter("codex").parse_events({"type": "item.started", "item": item}, 0)
+    assert list(events) == [ToolCall("shell", "make test", "1")]
+
+
 def test_gemini_keeps_the_policies_of_its_user(machine):
     (machine / ".gemini" / "policies").mkdir(parents=True)
     words = (
