@@ -41,6 +41,7 @@ PERIOD_MS = 10_000
 SMALL_LIMITS = "[log]\nkeep_entries = 1000\nkeep_mib = 1\n\n[history]\nkeep_mib = 8"
 SLOWER_MAX, GROWTH_MAX = 2.0, 0.1
 """The aims: for the 99th percentile with removal against that without, and for the share of new data that stays."""
+SAMPLE_INTERVAL_SECONDS = 60.0
 FOREVER_SECONDS = 86_400.0
 MIB = 1 << 20
 
@@ -195,11 +196,13 @@ async def _measure_pair(nodes: Nodes, callers: Sequence[Request], rate: float, s
 async def _collect_samples(
     nodes: Nodes, callers: Sequence[Request], rate: float, count: int, directory: Path
 ) -> list[Sample]:
-    """So many samples of one node under load. It takes at most one snapshot a minute."""
+    """So many samples of one node under load, a minute apart."""
     taken: list[tuple[Path, int, int]] = []
     async with asyncio.TaskGroup() as group:
         load = group.create_task(paced(callers, rate, FOREVER_SECONDS, Host()))
         for number in range(count):
+            if number:
+                await asyncio.sleep(SAMPLE_INTERVAL_SECONDS)
             copy = directory / f"snapshot-{number}"
             home, pid = await nodes.copy_snapshot(copy)
             taken.append((copy, resident_bytes(pid), await asyncio.to_thread(size_of, home)))

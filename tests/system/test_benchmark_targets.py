@@ -16,7 +16,7 @@ TINY_SIZES = {
         "--minutes 0.2",
         "steady.PEAK_SECONDS=2 steady.ROUNDS=1 steady.ROUND_SECONDS=2 steady.CALLERS=32 steady.EXCESS_CALLERS=200",
     ),
-    "retention": ("--pairs 1 --seconds 2 --minutes 1", ""),
+    "retention": ("--pairs 1 --seconds 2 --minutes 1", "retention.SAMPLE_INTERVAL_SECONDS=5"),
     "restore": ("--megabytes 1", ""),
     "memory": ("--projects 20", ""),
     "floods": (
