@@ -16,7 +16,7 @@ from chaos.simulation.agents.world import Guarantee
 from tests.simulation.command import simulate, trace_of
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.extended) for each in (1, 2))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.extended) for each in (1, 3))])
 def test_agents_keep_the_guarantees_under_faults(seed):
     result = run_plan(agent_plans.generate_plan(seed))
     assert result.violation is None, "\n".join([*result.events, f"seed {seed}: {result.violation}"])
