@@ -25,7 +25,7 @@ from cluster.agents.policy.ecosystems.javascript import NPM
 from cluster.chaos.programs import SWOOSH_COMMAND, BackgroundProgram, ExpectationFailed, find_free_port
 from cluster.chaos.result import RunVerdict
 from cluster.local_cluster.home import find_repository_home
-from swoosh.client import Board, Event
+from swoosh.client import Board
 from swoosh.hlc import HLC
 
 FOLDERS = 200
@@ -95,8 +95,7 @@ async def _measure_rounds(top: Path, rounds: int) -> dict[str, list[float]]:
         for number in range(rounds):
             took[_WORKTREE].append(_worktree_seconds(top))
             for mode in MODES:
-                await board.add([{"id": f"{mode}-{number}", "title": "Start"}])
-                took[mode].append(await _agent_seconds(top, mode, board.client.watch(board.project)))
+                took[mode].append(await _agent_seconds(top, mode, board, f"{mode}-{number}"))
     return took
 
 
@@ -109,8 +108,7 @@ async def measure_prepared(top: Path, rounds: int) -> Prepared:
         for number in range(1 + rounds):
             for kind, setup in enumerate(took):
                 await board.change_rules(setup=setup)
-                await board.add([{"id": f"task-{kind}-{number}", "title": "Start"}])
-                took[setup].append(await _agent_seconds(top, SandboxMode.STRICT, board.client.watch(board.project)))
+                took[setup].append(await _agent_seconds(top, SandboxMode.STRICT, board, f"task-{kind}-{number}"))
     plain, prepared = (each[1:] for each in took.values())
     return Prepared(
         packages,
@@ -142,15 +140,18 @@ def _worktree_seconds(top: Path) -> float:
     return seconds
 
 
-async def _agent_seconds(top: Path, mode: SandboxMode, events: AsyncIterator[Event]) -> float:
-    """From the time of the claim in the log to the time at which the command has made a file."""
-    started = top.with_name("started")
+async def _agent_seconds(top: Path, mode: SandboxMode, board: Board, task: str) -> float:
+    """Add a task, and return the seconds from its claim until the agent's command has read the clock."""
+    await board.add([{"id": task, "title": "Start"}])
+    events = board.client.watch(board.project)
     claim = asyncio.ensure_future(anext(each async for each in events if each.transition == "TASK_CLAIMED"))
-    agent = _start_swoosh(top, "agent", "--once", "--sandbox", mode, "--", "touch", started, "work-of-the-agent")
+    agent = _start_swoosh(top, "agent", "--once", "--sandbox", mode, "--", "sh", "-c", "date +%s.%N >started")
     try:
         if await asyncio.to_thread(agent.wait, 600):
             raise ExpectationFailed(f"the agent did not do its task:\n{agent.read_log()[-2000:]}")
-        return started.stat().st_mtime - HLC.parse((await claim).data["hlc"]).ms / 1000
+        commit = (await board.read()).tasks[task].commit
+        started = float(git(top, "show", f"{commit}:started"))
+        return started - HLC.parse((await claim).data["hlc"]).ms / 1000
     finally:
         claim.cancel()
         await asyncio.wait([claim])
