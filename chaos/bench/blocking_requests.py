@@ -126,7 +126,8 @@ def _list_proposals(sizes: Sizes, serial: int) -> Iterator[Call]:
         steps = product(projects, ("CONTROL_PAUSED", "CONTROL_RESUMED"))
         drafts = [Draft(transition, {"reason": "a test"}, project) for project, transition in steps]
         yield Call(f"POST /transitions, a full batch for {name}", "/transitions", drafts=drafts)
-    heavy = [Draft("TASKS_ADDED", {"tasks": tasks}, f"project-{300 + number}") for number in range(33)]
+    last_projects = range(sizes.projects - sizes.councils)[-33:]
+    heavy = [Draft("TASKS_ADDED", {"tasks": tasks}, f"project-{number}") for number in last_projects]
     yield Call("POST /transitions, many tasks in each proposal", "/transitions", drafts=heavy)
     early = [Draft("INGESTION_INDEXED", {"content_hash": HASH_PREFIX + "0" * 64}, BOARD)] * (2 * pairs)
     yield Call("POST /transitions, refused for the full board", "/transitions", drafts=early, may_be_refused=True)
