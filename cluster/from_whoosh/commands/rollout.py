@@ -231,7 +231,8 @@ async def _warn_if_no_whoosh(client: Client) -> None:
     try:
         said = await client.get("/rollout")
     except ClientError as error:
-        print_message(f"The change is accepted, but `swoosh rollout status` could not be read afterwards: {error}")
+        print_message(f"The change is accepted, but the rollout's status could not be read afterwards: {error}")
+        print_message("Run `swoosh rollout status` to see which system answers callers.")
         return
     if _has_no_whoosh(said):
         print_message(
