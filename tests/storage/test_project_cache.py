@@ -7,7 +7,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from chaos.workload import steer
 from cluster.runtime.clock import ManualClock
 from cluster.storage import layout
 from cluster.storage.kv import KeyValueBatch
@@ -31,14 +30,9 @@ def with_boards(text="", **sizes):
     solo = StoredSolo()
     for name, size in sizes.items():
         solo.project = name
-        steer.drive(solo, lambda regions: regions.boot.licensed)
-        add_tasks(solo, range(size), text)
+        solo.open_board(size, text)
     evict_all(solo.stored)
     return solo
-
-
-def add_tasks(solo, numbers, text=""):
-    solo.must("TASKS_ADDED", {"tasks": [{"id": f"t{n}", "title": f"Task {n}", "text": text} for n in numbers]})
 
 
 def size_of(solo, name):
@@ -87,7 +81,7 @@ def test_a_project_that_grows_displaces_others():
     for solo.project in "abcd":
         solo.toggle(2)
     assert "a" in solo.stored.cache
-    add_tasks(solo, range(1, 30))
+    solo.add_tasks(range(1, 30))
     assert [name in solo.stored.cache for name in "abcd"] == [False, True, True, True]
 
 

@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from chaos.workload import steer
 from cluster.cli.operations import capacity
 from swoosh.project_cache import estimate_memory_bytes
 from tests.helpers.core.removal import remove_finished
@@ -36,16 +35,8 @@ def test_the_figures_are_those_of_the_manual(pattern: str, planned: int) -> None
     assert int(figure.replace(",", "")) == planned
 
 
-def board_with(tasks):
-    solo = StoredSolo()
-    steer.drive(solo, lambda regions: regions.boot.licensed)
-    if tasks:
-        solo.must("TASKS_ADDED", {"tasks": [{"id": f"task-{n}", "title": f"Task {n}"} for n in range(tasks)]})
-    return solo
-
-
 def test_the_memory_of_a_project_is_as_planned():
-    solo = board_with(20)
+    solo = StoredSolo().open_board(20)
     kib = solo.measure_memory_bytes() / 1024
     print(f"a project with 20 tasks takes {kib:.0f} KiB")
     assert kib == pytest.approx(capacity.PROJECT_MEMORY_KIB, rel=0.1)
@@ -55,15 +46,15 @@ def test_the_memory_of_a_project_is_as_planned():
 
 @pytest.mark.slow
 def test_the_memory_of_a_removed_task_is_as_planned():
-    solo = board_with(100)
+    solo = StoredSolo().open_board(100)
     for n in range(100):
-        work = {"task": f"task-{n}", "commit": f"{n:a>40}"}
+        work = {"task": f"t{n}", "commit": f"{n:a>40}"}
         solo.must("TASK_CLAIMED", {"task": work["task"], "agent": "ada", "lease_ms": 60_000}, signer="alice")
         solo.must("TASK_DONE", work, signer="alice")
         solo.must("TASK_JUDGED", work | {"verdict": "approve"}, signer="op")
         solo.must("TASK_MERGED", work | {"merged": f"{n:b>40}"}, signer="pam")
     assert len(remove_finished(solo)) == 100
-    size = (solo.measure_memory_bytes() - board_with(0).measure_memory_bytes()) / 100
+    size = (solo.measure_memory_bytes() - StoredSolo().open_board(0).measure_memory_bytes()) / 100
     print(f"a removed task takes {size:,.0f} bytes")
     assert size == pytest.approx(capacity.REMOVED_TASK_MEMORY_BYTES, rel=0.1)
 

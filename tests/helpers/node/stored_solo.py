@@ -6,6 +6,7 @@ from itertools import islice
 
 from msgspec.structs import asdict
 
+from chaos.workload import steer
 from chaos.workload.solo import Solo, the_chart
 from cluster.storage.kv import MemoryKeyValue
 from cluster.storage.oldest_records import iterate_oldest_steps
@@ -41,6 +42,16 @@ class StoredSolo(Solo):
         outcome = self.propose(transition, inputs, **how)
         assert isinstance(outcome, Accepted), outcome
         return outcome
+
+    def open_board(self, size, text=""):
+        """Start the project, and give it so many open tasks."""
+        steer.drive(self, lambda regions: regions.boot.licensed)
+        if size:
+            self.add_tasks(range(size), text)
+        return self
+
+    def add_tasks(self, numbers, text=""):
+        self.must("TASKS_ADDED", {"tasks": [{"id": f"t{n}", "title": f"Task {n}", "text": text} for n in numbers]})
 
     def set_period(self, *, archive=False):
         self.must("CLUSTER_RETENTION_SET", {"period_ms": PERIOD_MS, "allow_short": True, "archive": archive})
