@@ -17,7 +17,7 @@ from cluster.runtime.clock import SystemClock
 from swoosh.state import AttemptCause, AttemptRole
 from tests.helpers.agents import recordings
 from tests.helpers.agents.launching import Folder, job
-from tests.helpers.standins.model import Failure, Script
+from tests.helpers.standins.model import Call, Failure, Script
 from tests.real_agents.programs import TOOLS, runs, subscribe, writes
 
 pytestmark = pytest.mark.system
@@ -108,6 +108,18 @@ async def test_it_can_run_the_check_and_no_more_than_its_prompt_promises(
     assert run.reply == "Over.", "a refusal neither waits nor ends the run"
     assert (workspace.folder / "checked").read_text() == "one\ntwo\n", model.answers
     assert (workspace.folder / "other").exists() == (name == "codex")
+
+
+@pytest.mark.parametrize("name", ["codex"], indirect=True)
+async def test_a_model_that_asks_for_a_login_shell_is_refused_and_goes_on(name, model, workspace, root):
+    """In a login shell, /etc/profile would take the project's tools off the PATH."""
+    in_login_shell = Call("exec_command", {"cmd": "sh check.sh login", "login": True})
+    model.decide = lambda _: Script([in_login_shell, runs(name, 'sh check.sh "$PATH"')], "Over.")
+    run, _ = await launch(create_adapter(name), workspace, check="sh check.sh")
+    assert run.reply == "Over."
+    assert "login shell is disabled" in str(model.answers)
+    [path] = (workspace.folder / "checked").read_text().splitlines()
+    assert str(root / "home" / "bin") in path.split(":")
 
 
 async def test_flags_of_the_user_choose_the_model_and_allow_more(name, model, workspace):
