@@ -15,7 +15,7 @@ import msgspec
 from swoosh.outcome import Code
 
 DECODE_ERRORS = (msgspec.DecodeError, UnicodeDecodeError)
-"""Lists the exceptions that msgspec raises for bytes of the wrong format, or for a string that is not UTF-8.
+"""Lists the exceptions that decoding raises for bytes of the wrong format, or for text that is not UTF-8.
 
 They depend only on the input, so every node raises the same exception.
 """

@@ -18,7 +18,7 @@ import msgspec
 from chaos.simulation.patching import substitute, wrap_attribute
 from chaos.simulation.process import CURRENT
 from cluster.http import connections, listener
-from cluster.integrity import restore
+from cluster.integrity import restore, stored
 from cluster.integrity.scrubber import StoreScrubber
 from cluster.network import opening
 from cluster.node.forwarder import ForwardedCall
@@ -35,7 +35,7 @@ from cluster.raft.replica import Replica
 from cluster.raft.retention import LogRetention
 from cluster.raft.skew import ClockSkewMonitor
 from cluster.runtime.file_watch import FileWatch
-from cluster.storage import backup, layout
+from cluster.storage import layout
 from cluster.storage.kv import ColumnFamily, KeyValue, KeyValueBatch, MemoryKeyValue
 from cluster.storage.log_damage import LogGap
 from swoosh import machine, parts, reducer
@@ -395,8 +395,8 @@ def _overlook_changes_at_the_start() -> None:
     wrap_attribute(FileWatch, "__init__", make_patch)
 
 
-def _expect_only_utf_8() -> None:
-    substitute(backup, "DECODE_OR_DEPTH_ERRORS", (msgspec.DecodeError,))
+def _expect_no_deep_nesting() -> None:
+    substitute(stored, "DECODE_OR_DEPTH_ERRORS", (msgspec.DecodeError,))
 
 
 def _let_no_council_rest() -> None:
@@ -514,9 +514,9 @@ MUTANTS: dict[str, Mutant] = {
         _overlook_changes_at_the_start,
         "tests/security/test_renewal.py::test_a_renewal_while_a_node_starts_is_taken_up",
     ),
-    "expect-only-utf-8": Mutant(
-        "a backup with other bytes in its text ends in a traceback",
-        _expect_only_utf_8,
+    "expect-no-deep-nesting": Mutant(
+        "a stored object that is nested too deeply ends in a traceback",
+        _expect_no_deep_nesting,
         "tests/chaos/test_parsers.py::test_foreign_bytes_and_deep_nesting_are_refused_in_words",
     ),
     "let-no-council-rest": Mutant(
