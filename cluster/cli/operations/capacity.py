@@ -36,9 +36,9 @@ TRANSITION_DISK_KIB = 2
 """Is the disk space that the record of a small transition takes on a node, until the record is removed after the
 retention period.
 """
-ARCHIVED_TRANSITION_BYTES = 312
+ARCHIVED_TRANSITION_BYTES = 337
 """Is the space that the record of a small transition takes in the archive."""
-REMOVED_TASK_DISK_BYTES = 455
+REMOVED_TASK_DISK_BYTES = 456
 """Is the size, before compression, of the row that stays in a node's store when a task is removed after the
 retention period.
 """
