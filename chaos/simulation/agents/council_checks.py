@@ -199,6 +199,7 @@ class CouncilChecks:
         if run.role is not AttemptRole.REVIEW or task.state != TaskState.DONE or run.base != task.commit:
             return
         reviews = [each for each in self._list_runs(AttemptRole.REVIEW, run.task) if each.began >= submitted_at - 0.01]
+        reviews = [each for each in reviews if not each.was_stopped]  # a review that a person stops must be repeated
         is_steady = self._was_calm_since(submitted_at) and self._seats_changed_at < submitted_at
         if is_steady and all(each.action in _DECIDING for each in reviews) and len(reviews) > board.rules.approvals:
             agents = ", ".join(each.agent for each in reviews)
