@@ -258,7 +258,9 @@ class _ProjectWaitReasonFinder:
         }
         if ingestion.phase == "READY":
             return
-        if ingestion.phase == "DISCOVER" and not (self._regions.meta.repository or ingestion.source_set):
+        # For a council on the board, the helper names the newest commit by itself.
+        has_source = self._regions.meta.repository or ingestion.source_set or self._regions.council.board
+        if ingestion.phase == "DISCOVER" and not has_source:
             step = steps["DISCOVER"]
             name = SuggestedCommand(
                 "To name one", self._format_propose_command(step, sources=["https://git.example/repository.git"])
@@ -495,7 +497,7 @@ class _ProjectWaitReasonFinder:
         )
 
     def _suggest_helper(self, purpose: str, step: str) -> SuggestedCommand:
-        if self._regions.meta.repository:
+        if self._regions.meta.repository or self._regions.council.board:
             return SuggestedCommand(purpose, "swoosh helper")
         purpose = "The helper needs a repository, so propose this step yourself. To see its inputs"
         return SuggestedCommand(purpose, f"swoosh transitions {step}")

@@ -6,7 +6,7 @@ import shlex
 import pytest
 
 from chaos.workload import steer
-from chaos.workload.solo import Solo, the_chart
+from chaos.workload.solo import ELECTORS, Solo, the_chart
 from swoosh.outcome import Accepted
 from swoosh.status.project_status import ResponsibleParty, compute_project_status
 from swoosh.status.wait_reasons import ProjectCondition
@@ -145,3 +145,18 @@ def test_a_board_waits_for_its_tasks_and_a_closed_project_for_nothing():
     ]
     solo.propose("PROJECT_CLOSED", {"reason": "enough"})
     assert (status(solo).condition, status(solo).waiting_for) == (ProjectCondition.CLOSED, ())
+
+
+@pytest.mark.parametrize(
+    ("is_on_board", "party"), [(False, ResponsibleParty.OPERATOR), (True, ResponsibleParty.HELPER)]
+)
+def test_only_a_council_without_a_board_needs_a_person_to_name_its_repository(is_on_board, party):
+    solo = Solo(the_chart())
+    steer.drive(solo, lambda regions: regions.boot.licensed)
+    if is_on_board:
+        solo.propose("COUNCIL_BOARD_SET", signer="op")
+    electorate = [solo.principals[name] for name in ELECTORS]
+    solo.propose("COUNCIL_PROFILES_LOADED", {"roles": ["lead"], "electorate": electorate, "threshold": 2}, signer="pam")
+    [awaited] = [each for each in status(solo).waiting_for if each.step == "INGESTION_SOURCES_RESOLVED"]
+    assert awaited.who == party
+    assert ([each.command for each in awaited.remedies] == ["swoosh helper"]) == is_on_board
